@@ -257,7 +257,10 @@ impl Node {
         let Handles { gossip, swarm, store, metrics, tasks, .. } = handles;
         // Whatever the node cannot do without ends its service, and is its error in the end.
         let watching = tokio::spawn({
-            let (store, swarm, tasks, stop) = (store.clone(), swarm.clone(), tasks.clone(), stop.clone());
+            let store = store.clone();
+            let swarm = swarm.clone();
+            let tasks = tasks.clone();
+            let stop = stop.clone();
             let left = left.clone();
             async move {
                 let reason = tokio::select! {
@@ -365,7 +368,8 @@ impl Disk {
 }
 
 fn replica_config(config: &Config, disk: &Disk, founding: Bootstrap) -> Result<replica::Config> {
-    let (id, ack_grace) = (config.node.id, config.timing.ack_grace);
+    let id = config.node.id;
+    let ack_grace = config.timing.ack_grace;
     let council = council::Config {
         node: id,
         key: SigningKey::from_bytes(&disk.opened.identity).verifying_key().to_bytes(),

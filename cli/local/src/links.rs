@@ -30,7 +30,8 @@ pub fn make_folder(path: &Path) -> Result<()> {
 /// Names the link or pipe, or reports a loop of links.
 pub fn refuse_foreign(path: &Path) -> Result<()> {
     let mut left = parts(path);
-    let (mut at, mut followed) = (PathBuf::new(), 0);
+    let mut at = PathBuf::new();
+    let mut followed = 0;
     while let Some(part) = left.pop() {
         at.push(part);
         let Ok(found) = fs::symlink_metadata(&at) else { continue };

@@ -34,7 +34,8 @@ impl Cache {
 
     /// `None` if the chunk is missing or corrupt.
     pub fn read(&self, id: ChunkId) -> Option<Chunk> {
-        let (mut file, mut bytes) = (File::open(self.path(id)).ok()?, Vec::new());
+        let mut file = File::open(self.path(id)).ok()?;
+        let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).ok()?;
         // If this fails, the chunk is only evicted sooner.
         let _ = file.set_modified(SystemTime::now());

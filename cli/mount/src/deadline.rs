@@ -117,7 +117,8 @@ pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T
         note_timeout();
         return Err(DeadlineError { was_sent: false }.into());
     }
-    let (begun, mut request) = (Instant::now(), std::pin::pin!(request));
+    let begun = Instant::now();
+    let mut request = std::pin::pin!(request);
     while let Some(deadline) = current().map(|deadline| deadline + transfer) {
         if deadline <= Instant::now() {
             note_timeout();

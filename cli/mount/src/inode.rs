@@ -104,7 +104,8 @@ pub struct Inode {
 
 impl Inode {
     pub fn new(path: &str, base: Option<Entry>, stat: Stat) -> Self {
-        let (path, spool) = (Some(path.to_owned()), Arc::default());
+        let path = Some(path.to_owned());
+        let spool = Arc::default();
         Self {
             path,
             base,

@@ -119,7 +119,8 @@ impl Filesystem for Kernel {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (name, thread) = (utf8_name(name), request.pid());
+        let name = utf8_name(name);
+        let thread = request.pid();
         self.run(|drive| async move {
             replies::entry(reply, async { drive.lookup(parent.0, &name?, thread).await }.await)
         });
@@ -160,10 +161,8 @@ impl Filesystem for Kernel {
             TimeOrNow::SpecificTime(time) => time,
             TimeOrNow::Now => SystemTime::now(),
         };
-        let (change, by_name) = (
-            StatChange { size, mode, mtime: mtime.map(when), atime: atime.map(when) },
-            handle.is_none().then(|| request.pid()),
-        );
+        let change = StatChange { size, mode, mtime: mtime.map(when), atime: atime.map(when) };
+        let by_name = handle.is_none().then(|| request.pid());
         self.run(
             |drive| async move { replies::attributes(reply, drive.change(number.0, change, by_name).await) },
         );
@@ -244,7 +243,9 @@ impl Filesystem for Kernel {
         if flags.intersects(!RenameFlags::RENAME_NOREPLACE) {
             return reply.error(Errno::EINVAL);
         }
-        let (from, to, replace) = (utf8_name(from), utf8_name(to), flags.is_empty());
+        let from = utf8_name(from);
+        let to = utf8_name(to);
+        let replace = flags.is_empty();
         self.run(|drive| async move {
             let renamed = async { drive.rename((parent.0, &from?), (new_parent.0, &to?), replace).await };
             replies::done(reply, renamed.await);
@@ -264,7 +265,8 @@ impl Filesystem for Kernel {
         let mut how = FopenFlags::empty();
         // Saves a request for each close; kernels before FUSE 7.35 ignore it.
         how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
-        let (thread, handles) = (request.pid(), Arc::clone(&self.handles));
+        let thread = request.pid();
+        let handles = Arc::clone(&self.handles);
         let is_sync = has_flag(flags.0, OFlags::SYNC);
         self.run(|drive| async move {
             match drive.open(number.0, thread, writes).await {
@@ -294,9 +296,11 @@ impl Filesystem for Kernel {
         _: Owner,
         reply: ReplyCreate,
     ) {
-        let (name, exclusive) = (utf8_name(name), has_flag(flags, OFlags::EXCL));
+        let name = utf8_name(name);
+        let exclusive = has_flag(flags, OFlags::EXCL);
         let is_sync = has_flag(flags, OFlags::SYNC);
-        let (writer, handles) = (Some(request.pid()), Arc::clone(&self.handles));
+        let writer = Some(request.pid());
+        let handles = Arc::clone(&self.handles);
         self.run(|drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {

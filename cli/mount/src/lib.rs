@@ -157,7 +157,8 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
     let reads_by_cid = may_read_by_cid(&client, options).await?;
     let client = client.with_watchdog()?;
-    let (file, nodes) = (state.join("source.json"), client.nodes.to_string());
+    let file = state.join("source.json");
+    let nodes = client.nodes.to_string();
     if let Some((folder, before)) = state::load::<(String, String)>(&file)?
         && (folder != *top
             || client.as_of.is_some()

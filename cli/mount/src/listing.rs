@@ -87,7 +87,8 @@ impl Drive {
     }
 
     async fn read_page(&self, path: &str, listing: &mut Listing) -> Result<(), Errno> {
-        let (is_first, asked) = (listing.asked.is_none(), (Instant::now(), self.tree.lock().changes()));
+        let is_first = listing.asked.is_none();
+        let asked = (Instant::now(), self.tree.lock().changes());
         if is_first {
             let tree = self.tree.lock();
             let waiting = tree.waiting().filter(|(number, own, _)| tree.number(own) == Some(*number));

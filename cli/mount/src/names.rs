@@ -136,7 +136,8 @@ impl Drive {
 
     /// Deletes a folder's marker, or fails with `ENOTEMPTY`.
     async fn clear_folder(&self, path: &str) -> Result<(), Errno> {
-        let (folder, mut page) = (self.store.folder(path)?, self.store.list(path, None).await?);
+        let folder = self.store.folder(path)?;
+        let mut page = self.store.list(path, None).await?;
         let is_used = !page.prefixes.is_empty() || page.files.iter().any(|entry| entry.name != folder);
         if is_used || !self.tree.lock().waiting_within(path).is_empty() {
             return Err(Errno::ENOTEMPTY);
@@ -169,7 +170,8 @@ impl Drive {
             self.rename_folder(&from, &to, replace).await?;
             None
         } else {
-            let (from, to) = (self.store.name(&from)?, self.store.name(&to)?);
+            let from = self.store.name(&from)?;
+            let to = self.store.name(&to)?;
             Some(StoreItem::File(self.store.rename(&from, &to, replace).await.map_err(errno)?))
         };
         self.remove(new.0, &to).await?;
@@ -183,7 +185,8 @@ impl Drive {
     }
 
     async fn rename_folder(&self, from: &str, to: &str, replace: bool) -> Result<(), Errno> {
-        let (old, new) = (self.store.folder(from)?, self.store.folder(to)?);
+        let old = self.store.folder(from)?;
+        let new = self.store.folder(to)?;
         self.store.check_movable(&old, &new).await?;
         match self.store.lookup(to, None).await? {
             Some(_) if !replace => return Err(Errno::EEXIST),

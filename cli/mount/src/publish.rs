@@ -163,7 +163,9 @@ impl Drive {
         // The random part is needed because two mounts may create conflict copies in the same second.
         let label = format!("{now} {:.4}", random_id());
         let mut copy_path = conflict_path(&path, &label, self.store.longest_path());
-        let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
+        let unchanged = spool.unchanged();
+        let mut copy = None;
+        let mut lost = Vec::new();
         if spool.origin.is_some() {
             lost = self.fetch_origin(spool).await?;
         } else if let Some(base) = base
@@ -207,7 +209,8 @@ impl Drive {
             gaps.truncate((gaps.len() + 1).saturating_sub(MAX_RANGES));
             ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
         }
-        let (name, attributes) = (self.name(&path)?, stat.attributes(base.as_ref())?);
+        let name = self.name(&path)?;
+        let attributes = stat.attributes(base.as_ref())?;
         let file = spool.path().to_owned();
         let content = Content::Changed(&file, spool.changed().iter().collect());
         let draft = Draft { name, base, size: spool.size(), attributes, content };
@@ -257,7 +260,8 @@ impl Drive {
             self.reader.note_collected(base);
         }
         parts.sort_by_key(|part| part.start);
-        let (begun, mut lost) = (Instant::now(), Vec::new());
+        let begun = Instant::now();
+        let mut lost = Vec::new();
         for part in cut(parts, FILL_BYTES) {
             match self.reader.read(base, part.clone(), ReadPattern::Sequential).await {
                 Ok(bytes) => spool.write(part.start, &bytes.concat())?,

@@ -170,7 +170,8 @@ pub struct Reader {
 impl Reader {
     pub fn new(client: Client, cache: Cache, reads_by_cid: bool) -> Self {
         let memory = Mutex::new(Memory::new());
-        let (fetching, caching) = (Semaphore::new(CONCURRENCY), Arc::new(Semaphore::new(CONCURRENCY)));
+        let fetching = Semaphore::new(CONCURRENCY);
+        let caching = Arc::new(Semaphore::new(CONCURRENCY));
         let collected = Mutex::new(LruCache::new(MAX_COLLECTED));
         let last_read = Mutex::new(LruCache::new(MAX_FILES));
         let suspect = Mutex::new(LruCache::new(MAX_FILES));
@@ -208,8 +209,8 @@ impl Reader {
         let mut pieces = Vec::new();
         for (key, place) in self.extents(file, range.clone()).await? {
             self.last_read.lock().insert(file.cid, (key, place.clone()));
-            let (wanted, size) =
-                (range.start.max(place.start)..range.end.min(place.end), place.end - place.start);
+            let wanted = range.start.max(place.start)..range.end.min(place.end);
+            let size = place.end - place.start;
             let is_whole = pattern != ReadPattern::Random
                 || size <= SMALL_BYTES
                 || self.suspect.lock().get(&file.cid).is_some()
@@ -234,7 +235,8 @@ impl Reader {
 
     /// Prefetches a range in the background. Errors are left for the actual read to report.
     fn read_ahead(self: &Arc<Self>, file: &Entry, range: Range<u64>) {
-        let (reader, file) = (Arc::clone(self), Arc::clone(file));
+        let reader = Arc::clone(self);
+        let file = Arc::clone(file);
         tokio::spawn(async move {
             for (key, place) in reader.extents(&file, range).await.unwrap_or_default() {
                 if reader.fetching.available_permits() > 0 {
@@ -284,7 +286,8 @@ impl Reader {
             return fetching.clone();
         }
         let size = (place.end - place.start).max(MIN_ENTRY_BYTES);
-        let (reader, file) = (Arc::clone(self), Arc::clone(file));
+        let reader = Arc::clone(self);
+        let file = Arc::clone(file);
         let task = tokio::spawn(async move {
             reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().remove(&key))
         });
@@ -300,7 +303,8 @@ impl Reader {
     }
 
     async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
-        let (_permit, reader) = (self.fetching.acquire().await?, Arc::clone(self));
+        let _permit = self.fetching.acquire().await?;
+        let reader = Arc::clone(self);
         if let Key::Chunk(id) = key
             && self.cache.has(id)
             && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
@@ -316,7 +320,8 @@ impl Reader {
             && file.size <= self.cache.capacity / 2
             && let Ok(permit) = Arc::clone(&self.caching).try_acquire_owned()
         {
-            let (reader, chunk) = (Arc::clone(self), chunk.clone());
+            let reader = Arc::clone(self);
+            let chunk = chunk.clone();
             spawn_blocking(move || {
                 reader.cache.write(&chunk);
                 drop(permit);

@@ -98,7 +98,8 @@ impl Store {
 
     /// Looks up a path. A folder hides a file of the same name. As a shortcut, `before` is returned if it is still the head.
     pub async fn lookup(&self, path: &str, before: Option<&StoreItem>) -> Result<Option<StoreItem>, Errno> {
-        let (file, folder) = (self.name(path)?, self.folder(path).ok());
+        let file = self.name(path)?;
+        let folder = self.folder(path).ok();
         if let Some(StoreItem::File(entry) | StoreItem::Folder(Some(entry))) = before
             && (entry.name == file || Some(&entry.name) == folder.as_ref())
             && self.is_head(entry).await

@@ -240,7 +240,8 @@ impl Draft {
     /// # Errors
     /// The disk fails, or the node does not start.
     pub fn apply(&mut self) -> Result<()> {
-        let (service, file) = (&self.service, self.service.settings_file());
+        let service = &self.service;
+        let file = self.service.settings_file();
         let restarts = (self.settings != self.saved || self.has_new_disk) && service.is_running();
         if restarts {
             service.stop()?;

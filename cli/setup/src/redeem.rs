@@ -71,7 +71,8 @@ pub fn redeem(
     let ways: Vec<(Contact, bool)> = public.chain(invitation.contacts.iter().filter_map(at_home)).collect();
     let mut round = 1;
     loop {
-        let (mut misses, mut any_is_up) = (String::new(), false);
+        let mut misses = String::new();
+        let mut any_is_up = false;
         for (contact, is_local) in &ways {
             let miss = match ask(contact, &frame) {
                 Ok((Answer::Welcome(mut welcome), own)) => {

@@ -184,8 +184,8 @@ impl Service {
     pub fn review(&self, settings: &Settings) -> Result<Result<Review, String>> {
         let output = self.command(settings).arg("--print-config").output();
         let output = output.with_context(|| format!("run {}: is it installed?", node_program().display()))?;
-        let (shown, said) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let shown = String::from_utf8_lossy(&output.stdout);
+        let said = String::from_utf8_lossy(&output.stderr);
         if !output.status.success() {
             return Ok(Err(said.trim().to_owned()));
         }

@@ -81,7 +81,8 @@ pub fn from_fstab(arguments: Vec<OsString>) -> Vec<OsString> {
         return arguments;
     }
     // systemd tries a mount only once, and the nodes may start later than this machine.
-    let (mut flags, mut urls) = (BTreeMap::from([("offline".to_owned(), Some(""))]), Vec::new());
+    let mut flags = BTreeMap::from([("offline".to_owned(), Some(""))]);
+    let mut urls = Vec::new();
     let options = options.to_string_lossy();
     for option in options.split(',').filter(|option| !option.is_empty()) {
         let (key, value) = option.split_at(option.find('=').unwrap_or(option.len()));

@@ -155,7 +155,9 @@ fn look_after(output: &Output, nodes: &mut [NodeProcess]) -> Result<()> {
         }
         let Some(status) = node.child.try_wait()? else { continue };
         node.ended = true;
-        let (id, log, again) = (node.id.clone(), node.log.clone(), node.again.clone());
+        let id = node.id.clone();
+        let log = node.log.clone();
+        let again = node.again.clone();
         let left = nodes.iter().filter(|node| !node.ended).count();
         if left == 0 {
             bail!("all nodes have exited, {id} last with {status}; its log is {}", log.display());

@@ -175,7 +175,9 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     }
     let target = RefCell::new(Target::new(&root, get.transfer.one_file_system)?);
     let mut report = Report::new(output, "fetched", get.quiet, false);
-    let (bar, mut places, warnings) = (report.bar.clone(), Places::default(), Warnings::default());
+    let bar = report.bar.clone();
+    let mut places = Places::default();
+    let warnings = Warnings::default();
     let confirm = Confirm::new(get.replace, output.is_json());
     let client = client.limited(get.transfer.bwlimit);
     let fetcher = &Fetcher {

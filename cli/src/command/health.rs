@@ -29,7 +29,8 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
 /// answered.
 pub async fn watch(client: &Client, output: &Output) -> Result<()> {
     let bar = output.counter("chunks");
-    let (mut most, mut answered) = (0, None::<Instant>);
+    let mut most = 0;
+    let mut answered = None::<Instant>;
     loop {
         let health = match fetch_health(client).await {
             Err(error) if answered.is_some_and(|at| at.elapsed() < AWAY) => {

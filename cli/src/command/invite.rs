@@ -33,7 +33,8 @@ pub async fn run(client: &Client, output: &Output, flags: Invite) -> Result<()> 
 }
 
 fn instructions(made: &CreatedInvitation) -> String {
-    let (until, addresses) = (made.expires.to_seconds_string(), made.addresses.join(" or "));
+    let until = made.expires.to_seconds_string();
+    let addresses = made.addresses.join(" or ");
     let mut text = format!(
         "\nOn the new machine, run `kepler join` with this string. It works once, until {until}.\n\
          Send it privately: the machine that uses it gets full access to the cluster.\n\

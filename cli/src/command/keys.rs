@@ -36,7 +36,8 @@ const MAX_PASSWORD_BYTES: u64 = 4096;
 /// Makes a key, and shows its secret this once.
 pub async fn create(client: &Client, output: &Output, create: Create) -> Result<()> {
     let kind = if create.public { KeyKind::Public } else { KeyKind::Key };
-    let (grants, expires_in_secs) = (create.grants(), create.expires.map(|time| time.as_secs()));
+    let grants = create.grants();
+    let expires_in_secs = create.expires.map(|time| time.as_secs());
     if let Some((access_key, file)) = create.id.zip(create.secret_file) {
         let secret_key = read_secret_key(&file)?;
         let new = NewCredentials { access_key, secret_key, name: create.name, grants, expires_in_secs };
@@ -214,7 +215,8 @@ pub fn ask_password(subject: &str) -> io::Result<String> {
 
 /// The first line of standard input. A terminal does not show it.
 pub fn ask_secret(prompt: &str) -> io::Result<String> {
-    let (stdin, mut line) = (io::stdin(), String::new());
+    let stdin = io::stdin();
+    let mut line = String::new();
     let mut read = || stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line);
     if stdin.is_terminal() {
         write!(io::stderr(), "{}: ", visible(prompt))?;

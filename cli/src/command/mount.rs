@@ -101,7 +101,8 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     } else if !mount.foreground {
         return detach(output, &dir, options.state.join("mount.log")).await;
     }
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let stop = async {
         tokio::select! {
             _ = interrupt.recv() => {}

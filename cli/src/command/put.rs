@@ -250,7 +250,8 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
     let mut seen = BTreeMap::new();
     for job in &found.jobs {
         if let Some(other) = seen.insert(&job.name, &job.source) {
-            let (name, this) = (&job.name, &job.source);
+            let name = &job.name;
+            let this = &job.source;
             return usage(&format!("{other} and {this} would both become {name}: rename one"));
         }
     }

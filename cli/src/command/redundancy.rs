@@ -132,8 +132,11 @@ async fn confirm(client: &Client, status: RedundancyStatus) -> Result<Redundancy
 async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) -> Result<RedundancyStatus> {
     let goal = label(status.redundancy, status.outlook.as_ref());
     let bar = output.progress(&format!("converting to {goal}"), Some(0));
-    let (mut most, mut answered, mut progressed) = (0, Instant::now(), Instant::now());
-    let (mut noted, mut has_explained) = (Instant::now(), false);
+    let mut most = 0;
+    let mut answered = Instant::now();
+    let mut progressed = Instant::now();
+    let mut noted = Instant::now();
+    let mut has_explained = false;
     while !status.complete {
         if !has_explained && progressed.elapsed() >= EXPLAIN_AFTER {
             has_explained = true;
@@ -209,7 +212,8 @@ fn comparison(status: &RedundancyStatus, plan: &RedundancyPlan) -> String {
 }
 
 fn text(status: &RedundancyStatus) -> String {
-    let (copies, disks) = (count(status.copies as u64, "copy"), count(status.tolerates as u64, "lost disk"));
+    let copies = count(status.copies as u64, "copy");
+    let disks = count(status.tolerates as u64, "lost disk");
     let form = match status.redundancy {
         Redundancy::Copies => format!("copies: {copies} of every chunk"),
         Redundancy::Coded(scheme) => {

@@ -200,8 +200,10 @@ async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, cop
             sent => sent.map(|_| 1).with_context(|| format!("replace {}", request.to)),
         }
     };
-    let (mut running, mut replaced) = (FuturesUnordered::new(), 0);
-    let (mut theirs, mut ours) = (pin!(client.files(to.as_str())), pin!(client.files(from.as_str())));
+    let mut running = FuturesUnordered::new();
+    let mut replaced = 0;
+    let mut theirs = pin!(client.files(to.as_str()));
+    let mut ours = pin!(client.files(from.as_str()));
     let mut old = theirs.try_next().await?;
     let mut new = if old.is_some() { ours.try_next().await? } else { None };
     while let (Some(there), Some(file)) = (&old, &new) {

@@ -53,7 +53,8 @@ pub async fn dry_run(
 /// # Errors
 /// The answer is no, or the node fails.
 pub async fn confirm(client: &Client, output: &Output, names: &[String]) -> Result<()> {
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     let bar = output.counter("files");
     for given in names {
         let folder = as_folder(given)?;

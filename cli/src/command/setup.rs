@@ -108,7 +108,8 @@ pub async fn join(
 ) -> Result<()> {
     let invitation = read_invitation(&invitation)?;
     let mut draft = Draft::open(&flags)?;
-    let (cluster, data_dir) = (invitation.cluster.to_string(), draft.data_dir());
+    let cluster = invitation.cluster.to_string();
+    let data_dir = draft.data_dir();
     let is_same_cluster =
         draft.settings.get("CLUSTER_ID").is_some_and(|own| own.eq_ignore_ascii_case(&cluster));
     let returns = is_same_cluster && draft.has_left();
@@ -254,7 +255,8 @@ pub fn start(output: &Output, scope: Scope) -> Result<()> {
     refuse_if_left(&service, &settings)?;
     service.claim_paths(&settings, &settings, &[])?;
     warn_of_mistakes(&service, &settings);
-    let (was_running, data_dir) = (service.is_running(), service.data_dir(&settings));
+    let was_running = service.is_running();
+    let data_dir = service.data_dir(&settings);
     if !was_running && settings.get("CLUSTER_ID").is_some() && !holds_node(&data_dir) {
         let text = format!(
             "the data directory {} is empty: unless its disk is new, run `kepler stop` and mount the disk",
@@ -306,7 +308,8 @@ fn read_invitation(words: &[String]) -> Result<Invitation> {
     if is_terminal {
         complain("Paste the invitation and press Enter (twice if nothing happens):");
     }
-    let (mut input, mut bytes) = (io::stdin().lock().take(MAX_INPUT), Vec::new());
+    let mut input = io::stdin().lock().take(MAX_INPUT);
+    let mut bytes = Vec::new();
     loop {
         let length = input.read_until(b'\n', &mut bytes).context("read the invitation")?;
         let text = typed::decode(&bytes);

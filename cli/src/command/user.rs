@@ -139,7 +139,8 @@ async fn set(
         );
         ensure!(user.grants.iter().any(|grant| grant.on == *folder), Failure::NotFound(why));
     }
-    let (given, is_home) = (flags.grants(), |grant: &Grant| grant.on == user.home.as_str());
+    let given = flags.grants();
+    let is_home = |grant: &Grant| grant.on == user.home.as_str();
     let shares_home = given.iter().any(|grant| is_home(grant) && grant.right == Right::Share);
     let why = format!("the home of {name} was deleted: run `kepler access FOLDER/ --home-of NAME` first");
     let needs_home = flags.quota.is_some() || given.iter().any(is_home);

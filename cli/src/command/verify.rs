@@ -11,7 +11,8 @@ use serde_json::Value;
 pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
     let lines = client.call(VerifyChunks { all }).open_untyped().await?;
     let bar = output.progress("hashing", None);
-    let (mut total, mut failure) = (None, None);
+    let mut total = None;
+    let mut failure = None;
     let told = lines.for_each(|value| {
         match serde_json::from_value::<VerifyLine>(value.clone()) {
             Ok(VerifyLine::Progress { bytes, .. }) => {
@@ -68,7 +69,8 @@ fn text(line: &Value) -> String {
         Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: None })
             if intact >= wanted =>
         {
-            let (copies, lacking) = (count(intact, "copy"), list(&lacking));
+            let copies = count(intact, "copy");
+            let lacking = list(&lacking);
             format!("misplaced: chunk {cid} has {copies}, but none on {lacking}, where it belongs")
         }
         Ok(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme: None }) => {

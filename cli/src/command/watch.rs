@@ -30,7 +30,8 @@ const NOW: &str = "now";
 /// No node answers at first, or one refuses the key.
 pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<String>) -> Result<()> {
     let client = client.with_members().await.with_watchdog()?;
-    let (reads_feed, cursor) = (cursor.is_some(), cursor.filter(|cursor| cursor != NOW));
+    let reads_feed = cursor.is_some();
+    let cursor = cursor.filter(|cursor| cursor != NOW);
     let mut watch = Watch { client, output, prefix: in_folder(folder), cursor, has_begun: Cell::new(false) };
     warn_if_unreadable(&watch.client, output, &watch.prefix).await;
     loop {
@@ -92,7 +93,8 @@ impl Watch<'_> {
 
     fn print_watching(&self) -> Result<()> {
         self.has_begun.set(true);
-        let (prefix, node) = (&self.prefix, self.client.nodes.address());
+        let prefix = &self.prefix;
+        let node = self.client.nodes.address();
         let line = json!({ "type": "watching", "folder": prefix, "node": node, "cursor": self.cursor });
         self.output.stream(&line, |_| format!("watching /{prefix} at {node}; earlier changes are not shown"))
     }
@@ -112,7 +114,8 @@ impl Watch<'_> {
 
 /// A change in the form of `kepler events`.
 fn events(ChangedName { name, file, version, created_at, by }: ChangedName) -> impl Iterator<Item = Value> {
-    let (version, deleted) = (version.unwrap_or_default(), file.is_none());
+    let version = version.unwrap_or_default();
+    let deleted = file.is_none();
     let conflict = file.filter(|file| file.conflicts > 0).map(|file| Event::Conflict { name: file.name });
     let written = Event::Written { name, version, created_at, deleted, by };
     std::iter::once(written).chain(conflict).map(|event| json!(event))

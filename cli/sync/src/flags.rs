@@ -164,7 +164,8 @@ impl FromArgMatches for Rules {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut by_position = BTreeMap::new();
         for (flag, _) in RULE_FLAGS {
-            let (include, is_file) = (flag.starts_with("include"), flag.ends_with("-from"));
+            let include = flag.starts_with("include");
+            let is_file = flag.ends_with("-from");
             let values = matches.get_many::<String>(flag).into_iter().flatten().cloned();
             let rules = values.map(|value| RuleArg { value, include, is_file });
             by_position.extend(matches.indices_of(flag).into_iter().flatten().zip(rules));

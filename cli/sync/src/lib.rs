@@ -102,7 +102,9 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     let pairing = ClusterPairing::new(client, local, &prefix).await?;
     let warnings = Warnings::default();
     let boundary = || Boundary::new(local, sync.transfer.one_file_system);
-    let (pairing, warnings, prefix) = (&pairing, &warnings, prefix.as_str());
+    let pairing = &pairing;
+    let warnings = &warnings;
+    let prefix = prefix.as_str();
     let mut trees = Trees { client, local, prefix, push, filter, boundary: boundary(), pairing, warnings };
     for (rules, problem) in trees.read_ignore_files().await {
         output.note(&format!("warning: {rules}: {problem}"));

@@ -76,7 +76,8 @@ impl Push<'_> {
             // The whole store has no marker that would keep a time.
             return Ok(None);
         }
-        let (name, place) = (self.name(item)?, self.place(item)?);
+        let name = self.name(item)?;
+        let place = self.place(item)?;
         // A system without modes keeps the stored one.
         let stored_mode = over.and_then(|over| over.mode).filter(|_| !matches!(item.kind, Kind::Link(_)));
         let with_mode = |item: Item| Item { mode: item.mode.or(stored_mode), ..item };

@@ -69,7 +69,8 @@ impl Trees<'_> {
     /// Reads both sides and counts the deletions, without changing anything. `bar` counts the target's files.
     pub async fn survey(&self, options: Options, bar: &ProgressBar) -> Result<Survey> {
         let is_file = |item: &Item| matches!(item.kind, Kind::File { .. } | Kind::Link(_));
-        let (source_files, target_files) = (Cell::new(0), Cell::new(0));
+        let source_files = Cell::new(0);
+        let target_files = Cell::new(0);
         let (source, target) = self.read(true);
         let source =
             source.inspect_ok(|item| source_files.set(source_files.get() + u64::from(is_file(item))));
@@ -79,7 +80,8 @@ impl Trees<'_> {
             bar.set_position(target_files.get());
         });
         let mut actions = pin!(merge(source, target, Merge::new(Options { max_delete: None, ..options })));
-        let (mut deleted_files, mut deletions) = (0, 0);
+        let mut deleted_files = 0;
+        let mut deletions = 0;
         while let Some(action) = actions.try_next().await? {
             if let Action::Delete(item) = action {
                 deleted_files += u64::from(is_file(&item));
@@ -127,7 +129,8 @@ impl Trees<'_> {
         let pages = pages.and_then(async |page| self.pairing.check_failover().await.map(|()| page));
         let mut items =
             remote::items(pages, self.prefix, &self.filter, self.warnings).boxed_local().peekable();
-        let (prefix, is_source) = (self.prefix, !self.push);
+        let prefix = self.prefix;
+        let is_source = !self.push;
         let checked = async move {
             // A folder that vanished after it was first seen is not an empty source.
             match is_source && Pin::new(&mut items).peek().await.is_none() {

@@ -166,7 +166,9 @@ impl<'a> Report<'a> {
     /// When a file failed, or standard output is closed.
     pub fn finish(self) -> Result<()> {
         self.print_failures();
-        let (all, verb, failed) = (self.done + self.left + self.failed, self.verb, self.failed);
+        let all = self.done + self.left + self.failed;
+        let verb = self.verb;
+        let failed = self.failed;
         if !self.quiet && (!self.output.is_json() || self.with_total) {
             let Self { done, bytes, deleted, left, .. } = self;
             let total = json!({ "type": "total", "done": done, "bytes": bytes, "deleted": deleted, "failed": failed });

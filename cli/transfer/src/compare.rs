@@ -18,7 +18,9 @@ const AT_ONCE: usize = 4;
 /// The CID that a node with this chunk size gives the bytes. `check` runs after every few chunks.
 pub fn root_of(mut source: impl Read, chunk_bytes: u64, check: impl Fn() -> Result<()>) -> Result<ChunkId> {
     ensure!((1..=MAX_CHUNK_BYTES as u64).contains(&chunk_bytes), "invalid chunk size {chunk_bytes}");
-    let (mut builder, mut buffers, mut is_first) = (Builder::default(), Default::default(), true);
+    let mut builder = Builder::default();
+    let mut buffers = Default::default();
+    let mut is_first = true;
     loop {
         let chunks = next_chunks(&mut source, [chunk_bytes; AT_ONCE], &mut buffers)?;
         check()?;
@@ -109,7 +111,8 @@ fn next_chunks(
 ) -> io::Result<Vec<(ChunkId, usize)>> {
     let describe = |bytes: &[u8]| (ChunkId::of(Codec::Raw, bytes), bytes.len());
     std::thread::scope(|scope| {
-        let (mut hashing, mut last) = (Vec::new(), None);
+        let mut hashing = Vec::new();
+        let mut last = None;
         for (length, bytes) in lengths.into_iter().zip(buffers) {
             bytes.clear();
             if (source.take(length).read_to_end(bytes)? as u64) < length {

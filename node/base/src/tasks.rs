@@ -100,7 +100,8 @@ impl Tasks {
         running: JoinHandle<()>,
         may_end: bool,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (stop, failed) = (self.stop.clone(), self.failed.clone());
+        let stop = self.stop.clone();
+        let failed = self.failed.clone();
         async move {
             let reason = match running.await {
                 Ok(()) if may_end => return,

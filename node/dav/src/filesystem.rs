@@ -113,11 +113,13 @@ impl DavFileSystem for Tree {
     fn rename<'a>(&'a self, from: &'a DavPath, to: &'a DavPath) -> FsFuture<'a, ()> {
         async move {
             let wants_folder = from.is_collection();
-            let (from, to) = (text(from)?, text(to)?);
+            let from = text(from)?;
+            let to = text(to)?;
             let StoreItem::File(version) = self.find(&from, wants_folder).await? else {
                 return self.move_folder(&from, &to).await;
             };
-            let (from, to) = (parsed(&from)?, parsed(&to)?);
+            let from = parsed(&from)?;
+            let to = parsed(&to)?;
             self.inherit_mode(version, &to).await?;
             let moved = self.services.rename(from, None, to, self.of_new_place(), Durability::Quorum).await;
             moved.map(drop).map_err(|error| self.trouble.unwritten(error))

@@ -110,7 +110,10 @@ impl LockedPaths {
 
     /// What stands in for a lock that cannot be told: the answer is that it is locked.
     fn unknown(path: DavPath) -> DavLock {
-        let (principal, owner, timeout_at, timeout) = (None, None, None, None);
+        let principal = None;
+        let owner = None;
+        let timeout_at = None;
+        let timeout = None;
         let path = Box::new(path);
         DavLock {
             token: String::new(),
@@ -136,7 +139,8 @@ impl DavLockSystem for LockedPaths {
         deep: bool,
     ) -> LsFuture<'_, Result<DavLock, DavLock>> {
         let owner = owner.and_then(written);
-        let (path, holder) = (path.clone(), principal.unwrap_or_default().to_owned());
+        let path = path.clone();
+        let holder = principal.unwrap_or_default().to_owned();
         async move {
             let refused = || Self::unknown(path.clone());
             let mut random = [0; 16];
@@ -160,7 +164,8 @@ impl DavLockSystem for LockedPaths {
     }
 
     fn unlock(&self, path: &DavPath, token: &str) -> LsFuture<'_, Result<(), ()>> {
-        let (path, token) = (text(path), token.to_owned());
+        let path = text(path);
+        let token = token.to_owned();
         async move {
             let path = path.map_err(drop)?;
             let ended =
@@ -176,7 +181,8 @@ impl DavLockSystem for LockedPaths {
         token: &str,
         timeout: Option<Duration>,
     ) -> LsFuture<'_, Result<DavLock, ()>> {
-        let (path, token) = (text(path), token.to_owned());
+        let path = text(path);
+        let token = token.to_owned();
         async move {
             let path = path.map_err(drop)?;
             let lock = self.tree.services.end_lock(&path, &token, Some(ends(timeout))).await;
@@ -194,7 +200,8 @@ impl DavLockSystem for LockedPaths {
         deep: bool,
         submitted_tokens: &[String],
     ) -> LsFuture<'_, Result<(), DavLock>> {
-        let (path, tokens) = (path.clone(), submitted_tokens.to_vec());
+        let path = path.clone();
+        let tokens = submitted_tokens.to_vec();
         async move {
             let refused = || Self::unknown(path.clone());
             // For a condition of an `If` header, the library asks whether a token names a lock on the path.

@@ -228,7 +228,8 @@ impl Tree {
     /// A page that lacks no acknowledged name. WebDAV has no way to say that a listing may be incomplete.
     async fn complete_page(&self, prefix: &str, after: Option<String>) -> FsResult<Page> {
         for _ in 0..LIST_ATTEMPTS {
-            let (delimiter, after) = (Some("/".to_owned()), after.clone());
+            let delimiter = Some("/".to_owned());
+            let after = after.clone();
             let query = ListQuery { prefix: prefix.to_owned(), delimiter, after, limit: PAGE };
             let listed = self.services.browse(query).await.map_err(|error| self.trouble.unread(error))?;
             if let (page, Consistency::Majority) = listed {
@@ -241,7 +242,8 @@ impl Tree {
 
     /// Whether all that is in the folder `other` is in `ours` too, and each file is the same there.
     async fn has_all_of(&self, ours: &str, other: &str) -> Result<bool, ReadError> {
-        let (prefix, mut after) = (format!("{other}/"), None);
+        let prefix = format!("{other}/");
+        let mut after = None;
         loop {
             let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
             let (page, _) = self.services.list(query).await?;

@@ -93,7 +93,8 @@ fn check(body: &[u8]) -> Result<(), String> {
     let config = ParserConfig::new()
         .max_entity_expansion_length(1 << 10)
         .max_attributes(2 * MAX_ATTRIBUTES + MAX_NAMESPACES);
-    let (mut elements, mut depth) = (0, 0);
+    let mut elements = 0;
+    let mut depth = 0;
     for event in config.allow_multiple_root_elements(false).create_reader(body) {
         match event
             .map_err(|error| format!("is malformed or has too many attributes: {:.200}", error.to_string()))?

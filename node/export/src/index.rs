@@ -43,7 +43,8 @@ impl Index {
             Entry::Survivor(version) => {
                 let sql = "INSERT INTO versions VALUES (?1, ?2, json_array(?3), ?4)
                      ON CONFLICT DO UPDATE SET holders = json_insert(holders, '$[#]', ?3)";
-                let (dot, record) = (version.dot.to_string(), minicbor::to_vec(version)?);
+                let dot = version.dot.to_string();
+                let record = minicbor::to_vec(version)?;
                 let database = i64::try_from(database)?;
                 self.db.prepare_cached(sql)?.execute(params![
                     version.name.as_str(),

@@ -159,7 +159,9 @@ fn describe(line: &Line) -> Option<String> {
         Line::File { name, path, .. } => format!("saved {name} as {path}"),
         Line::Incomplete { name, path: None, size, .. } => format!("lost: {name} ({})", ByteSize(*size)),
         Line::Incomplete { name, path: Some(path), size, holes } => {
-            let (missing, size, ranges) = (ByteSize(holes.missing), ByteSize(*size), holes.ranges());
+            let missing = ByteSize(holes.missing);
+            let size = ByteSize(*size);
+            let ranges = holes.ranges();
             format!("incomplete: {name} lacks {missing} of {size}, at bytes {ranges}; saved as {path}")
         }
         Line::Failed { name, error } => format!("failed: {name}: {error}"),

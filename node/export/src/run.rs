@@ -97,7 +97,8 @@ impl Writer<'_> {
     }
 
     fn write_version(&mut self, version: &Version, content: &Content, is_head: bool) -> Result<()> {
-        let (name, metadata) = (version.name.as_str(), Metadata::of(version));
+        let name = version.name.as_str();
+        let metadata = Metadata::of(version);
         let mut path = name.to_owned();
         if version.name.is_folder() {
             if is_head {
@@ -132,7 +133,8 @@ impl Writer<'_> {
             metadata.apply(&file).context("set its time and mode")?;
             holes
         };
-        let (name, size) = (name.to_owned(), content.size);
+        let name = name.to_owned();
+        let size = content.size;
         let line = if holes.missing == 0 {
             Line::File { name, path: self.tree.publish(&path)?, size, cid: content.root }
         } else {

@@ -57,7 +57,9 @@ pub fn index_names(
     index: &Index,
     report: &mut Report,
 ) -> Result<(Vec<OfflineDatabase>, Merge)> {
-    let (mut databases, mut states, mut damaged) = (Vec::new(), Vec::new(), Vec::new());
+    let mut databases = Vec::new();
+    let mut states = Vec::new();
+    let mut damaged = Vec::new();
     for source in sources {
         for file in source.databases() {
             let file = match file {
@@ -76,7 +78,8 @@ pub fn index_names(
                     continue;
                 }
             };
-            let (mut versions, mut indexed) = (0, Ok(()));
+            let mut versions = 0;
+            let mut indexed = Ok(());
             let damage = database.visit(|entry| {
                 report.advance(1);
                 versions +=
@@ -101,7 +104,8 @@ pub fn index_names(
     for (DatabaseFile { path, is_set_aside }, seen, error) in damaged {
         // The node that set a database aside has rebuilt it since.
         let is_covered = has_whole && (is_set_aside || seen.is_some_and(|seen| known.is_superset(&seen)));
-        let (path, error) = (path.to_string_lossy().into_owned(), format!("{error:#}"));
+        let path = path.to_string_lossy().into_owned();
+        let error = format!("{error:#}");
         report.line(&Line::DamagedDatabase { path, error, names_may_be_missing: !is_covered });
     }
     Ok((databases, Merge::new(states)))

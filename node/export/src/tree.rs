@@ -190,7 +190,8 @@ impl Tree {
         if let Some((_, path, folder)) = self.last.as_ref().filter(|(last, ..)| last == name) {
             return Ok((path.clone(), folder.try_clone()?));
         }
-        let (mut path, mut folder) = (String::new(), self.root.try_clone()?);
+        let mut path = String::new();
+        let mut folder = self.root.try_clone()?;
         for segment in name.split_terminator('/') {
             let (segment, inner) = spell(segment, "folder", |segment| {
                 match rustix::fs::mkdirat(&folder, segment, Mode::from_raw_mode(0o777)) {
@@ -251,7 +252,9 @@ fn spell<T>(
     kind: &str,
     mut create: impl FnMut(&str) -> Result<T, Errno>,
 ) -> io::Result<(String, T)> {
-    let (mut stem, mut is_shortened, mut number) = (segment.to_owned(), false, 0);
+    let mut stem = segment.to_owned();
+    let mut is_shortened = false;
+    let mut number = 0;
     while number < SPELLINGS {
         let spelling = match number {
             0 => stem.clone(),

@@ -101,7 +101,8 @@ impl AccessControl {
 
 impl From<Access> for AccessControl {
     fn from(access: Access) -> Self {
-        let (tickets, granted) = (Tickets::new(&[], &access.tokens), CancellationToken::new());
+        let tickets = Tickets::new(&[], &access.tokens);
+        let granted = CancellationToken::new();
         Self(Arc::new(RwLock::new(State { access, cluster_keys: Vec::new(), tickets, granted })))
     }
 }
@@ -383,7 +384,8 @@ fn presented<'a>(head: &Parts, value: &'a [u8]) -> Option<Cow<'a, [u8]>> {
     let decoded = base64_simd::STANDARD.decode_to_vec(encoded.trim_ascii()).ok();
     let shown = decoded.filter(|_| scheme.eq_ignore_ascii_case(b"basic "))?;
     let colon = shown.iter().position(|byte| *byte == b':')?;
-    let (name, password) = (&shown[..colon], &shown[colon + 1..]);
+    let name = &shown[..colon];
+    let password = &shown[colon + 1..];
     // A whole key as the password does too, whatever the name.
     Some(if key(password).is_some() { password.to_vec() } else { [name, b".", password].concat() }.into())
 }

@@ -40,7 +40,9 @@ pub(crate) async fn get(mut call: Call, params: GetArchive) -> Result<Response, 
     let folder = url::prefix(params.folder)?;
     let selection = params.selection.map(|text| resolve(&folder, &unpack(&text)?)).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
-    let (length, consistency, etag) = (archive.length, archive.consistency, etag(&archive.fingerprint));
+    let length = archive.length;
+    let consistency = archive.consistency;
+    let etag = etag(&archive.fingerprint);
     if params.ticket.is_some_and(|ticket| ticket::has_expired(wall_clock(), &ticket))
         && resumed_etag(&call.headers).is_some_and(|known| *known != format!("\"{}\"", archive.fingerprint))
     {
@@ -126,8 +128,8 @@ fn pack(mut names: Vec<String>) -> Result<String, Failure> {
 fn unpack(packed: &str) -> Result<Vec<String>, Failure> {
     let malformed = || Failure::bad_parameter("the selection is not one that POST /v1/archives returned");
     let deflated = URL_SAFE_NO_PAD.decode_to_vec(packed).map_err(|_| malformed())?;
-    let (mut inflated, mut text) =
-        (DeflateDecoder::new(&deflated[..]).take(MAX_SELECTION_BYTES as u64), String::new());
+    let mut inflated = DeflateDecoder::new(&deflated[..]).take(MAX_SELECTION_BYTES as u64);
+    let mut text = String::new();
     inflated.read_to_string(&mut text).map_err(|_| malformed())?;
     if text.len() == MAX_SELECTION_BYTES {
         return Err(selection_too_large());

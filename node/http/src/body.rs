@@ -127,9 +127,11 @@ impl Upload {
 /// A body as several, one behind another, to be read in this order. The last has what the others leave, and its end is that of
 /// the whole.
 pub fn cut(body: Body, lengths: impl ExactSizeIterator<Item = u64>) -> Vec<Body> {
-    let (last, shared) = (lengths.len().saturating_sub(1), Arc::new(Mutex::new((body, Bytes::new()))));
+    let last = lengths.len().saturating_sub(1);
+    let shared = Arc::new(Mutex::new((body, Bytes::new())));
     let part = |(number, length)| {
-        let (shared, length) = (Arc::clone(&shared), if number == last { u64::MAX } else { length });
+        let shared = Arc::clone(&shared);
+        let length = if number == last { u64::MAX } else { length };
         let next = move |left: u64| {
             let shared = Arc::clone(&shared);
             async move {

@@ -212,7 +212,8 @@ pub(crate) async fn events(call: Call, _: FollowEvents) -> Result<Response, Fail
     let anonymous = if known { None } else { Some(slot(&shared.anonymous_followers)?) };
     let slots = (slot(&shared.followers)?, anonymous);
     let (sender, mut receiver) = mpsc::channel(BACKLOG);
-    let (events, granted) = (call.services.events(), shared.config.access.granted());
+    let events = call.services.events();
+    let granted = shared.config.access.granted();
     let caller = call.caller;
     tokio::spawn(async move {
         // When the tokens are replaced the stream ends, and the client must authenticate again.

@@ -174,7 +174,8 @@ fn range(text: &str, size: u64) -> Option<Option<Range<u64>>> {
         return Some(None);
     }
     let (first, last) = set.trim().split_once('-')?;
-    let (first, last) = (first.trim_end(), last.trim_start());
+    let first = first.trim_end();
+    let last = last.trim_start();
     let wanted = match (digits(first), digits(last)) {
         (Some(first), Some(last)) if first <= last => Some(first..last.saturating_add(1).min(size)),
         (Some(first), None) if last.is_empty() => Some(first..size),

@@ -228,7 +228,8 @@ fn is_extension_on_drive(head: &Parts) -> bool {
 fn host(head: &Parts) -> Result<Option<Authority>, Failure> {
     let bad = || Failure::bad_parameter("the Host header is missing, repeated or malformed");
     let mut values = head.headers.get_all(header::HOST).iter();
-    let (first, second) = (values.next(), values.next());
+    let first = values.next();
+    let second = values.next();
     if second.is_some() {
         return Err(bad());
     }

@@ -152,6 +152,7 @@ fn new_label(text: &str) -> Result<Label, Failure> {
 }
 
 fn snapshot_json((id, snapshot): (SnapshotId, Snapshot)) -> api::SnapshotInfo {
-    let (folder, name) = (id.folder.to_string(), id.label.to_string());
+    let folder = id.folder.to_string();
+    let name = id.label.to_string();
     api::SnapshotInfo { folder, name, created_at: snapshot.created_at, by: snapshot.by }
 }

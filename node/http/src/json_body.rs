@@ -36,7 +36,10 @@ pub fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Failu
 
 /// The depth of a document and its number of values, in which an empty array or object counts twice.
 fn measure(body: &[u8]) -> (usize, usize) {
-    let (mut depth, mut deepest, mut values, mut is_in_string) = (0_usize, 0, 1, false);
+    let mut depth = 0_usize;
+    let mut deepest = 0;
+    let mut values = 1;
+    let mut is_in_string = false;
     let mut bytes = body.iter();
     while let Some(byte) = bytes.next() {
         match (is_in_string, byte) {

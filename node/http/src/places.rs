@@ -46,7 +46,8 @@ pub fn places(
     if places.len() > MOST_PLACES {
         return Err(bad("the parameter at has more than 1,000 ranges"));
     }
-    let (mut end, mut sum) = (0_u64, 0_u64);
+    let mut end = 0_u64;
+    let mut sum = 0_u64;
     for Place { offset, length } in &places {
         let next = offset.checked_add(*length).filter(|_| *offset >= end);
         end = next.ok_or_else(|| bad("the ranges in the parameter at are out of order"))?;
@@ -70,7 +71,8 @@ pub fn pieces(
 ) -> Vec<ContentPiece> {
     let part =
         |offset, length| ContentPiece::Part { from: Source::Version(Box::new(base.clone())), offset, length };
-    let (mut pieces, mut end) = (Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut end = 0;
     for (Place { offset, length }, bytes) in written {
         if offset > end {
             pieces.push(part(end, Some(offset - end)));

@@ -77,7 +77,8 @@ impl Tickets {
     pub fn accept(&self, now: UnixMillis, ticket: &str, subject: &Subject) -> Option<CallerId> {
         let (until, rest) = unexpired(now, ticket)?;
         let (issuer, tag) = rest.split_once('.')?;
-        let (issuer, tag) = (issuer.parse().ok()?, hex::decode(tag).ok()?);
+        let issuer = issuer.parse().ok()?;
+        let tag = hex::decode(tag).ok()?;
         let signed = signed(until, &issuer, subject);
         // `verify` compares in constant time.
         self.keys.iter().any(|key| hmac::verify(key, signed.as_bytes(), &tag).is_ok()).then_some(issuer)
@@ -93,7 +94,9 @@ impl Tickets {
 
     /// Encrypts a token into a handover ticket.
     pub fn seal(&self, now: UnixMillis, token: &[u8]) -> Option<String> {
-        let (until, nonce, mut sealed) = (expiry(now), random::<NONCE_LEN>()?, token.to_vec());
+        let until = expiry(now);
+        let nonce = random::<NONCE_LEN>()?;
+        let mut sealed = token.to_vec();
         cipher(self.keys.first()?)
             .seal_in_place_append_tag(
                 Nonce::assume_unique_for_key(nonce),
@@ -110,7 +113,8 @@ impl Tickets {
         let bytes = hex::decode(rest).ok()?;
         let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
         self.keys.iter().find_map(|key| {
-            let (nonce, mut bytes) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let mut bytes = sealed.to_vec();
             let token = cipher(key).open_in_place(nonce, Aad::from(until.to_be_bytes()), &mut bytes).ok()?;
             String::from_utf8(token.to_vec()).ok()
         })

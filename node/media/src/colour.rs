@@ -80,7 +80,8 @@ fn transform_to_srgb(profile: &[u8], layout: Layout) -> Result<Arc<Transform8Bit
     if profile.len() > MAX_APPLIED_BYTES {
         return Err(CmsError::InvalidProfile);
     }
-    let (profile, srgb) = (ColorProfile::new_from_slice(profile)?, ColorProfile::new_srgb());
+    let profile = ColorProfile::new_from_slice(profile)?;
+    let srgb = ColorProfile::new_srgb();
     profile.create_transform_8bit(layout, &srgb, Layout::Rgb, TransformOptions::default())
 }
 

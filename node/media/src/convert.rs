@@ -82,7 +82,8 @@ impl Converter {
     fn run(&self, mut command: Vec<OsString>, input: &Excerpt) -> io::Result<RenderResult> {
         command.insert(0, self.program.clone().into());
         let finished = self.sandbox.run(&command, &input.file)?;
-        let (program, error) = (self.program.display(), finished.message.trim());
+        let program = self.program.display();
+        let error = finished.message.trim();
         if finished.status.code() == Some(UNCONFINED.into()) {
             warn!(%program, ?error, "could not confine a thumbnail decoder");
             return Ok(Err(NoThumbnail::NeedsSandbox));

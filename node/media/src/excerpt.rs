@@ -40,7 +40,9 @@ impl Excerpt {
         if format != Format::MP4 {
             return Ok(excerpt);
         }
-        let (mut at, mut has_index, mut has_frames) = (0, false, false);
+        let mut at = 0;
+        let mut has_index = false;
+        let mut has_frames = false;
         for _ in 0..MAX_BOXES {
             if size - at < 16 || has_index && has_frames {
                 break;
@@ -84,7 +86,8 @@ impl Excerpt {
         if self.copied > MAX_BYTES {
             return Err(NoThumbnail::TooManyBytes.into());
         }
-        let (mut at, mut pieces) = (range.start, read(range));
+        let mut at = range.start;
+        let mut pieces = read(range);
         while let Some(piece) = pieces.next().await {
             let piece = piece?;
             self.file.write_all_at(&piece, at)?;
@@ -98,7 +101,8 @@ impl Excerpt {
         let mut header = [0; 16];
         self.file.read_exact_at(&mut header, offset)?;
         let mut header = &header[..];
-        let (length, kind) = (header.get_u32(), header.get_u32().to_be_bytes());
+        let length = header.get_u32();
+        let kind = header.get_u32().to_be_bytes();
         let length = match length {
             0 => u64::MAX, // To the end of the file.
             1 => header.get_u64(),

@@ -63,7 +63,8 @@ fn decode_whole(
     size: ThumbnailSize,
     admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,
 ) -> Result<DecodedImage, NoThumbnail> {
-    let (mut reader, mut limits) = (ImageReader::with_format(Cursor::new(source), format), Limits::default());
+    let mut reader = ImageReader::with_format(Cursor::new(source), format);
+    let mut limits = Limits::default();
     // This bounds compressed metadata, which is unpacked with the header.
     limits.max_alloc = Some(if format == ImageFormat::Png { 8 << 20 } else { DECODING_BYTES as u64 / 2 });
     reader.limits(limits);

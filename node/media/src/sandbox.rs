@@ -65,7 +65,8 @@ impl Sandbox {
 
     /// Runs a program's path and arguments with `input` as its standard input, and blocks until it has ended.
     pub fn run(&self, command: &[OsString], input: &File) -> io::Result<ProcessOutput> {
-        let (output, message) = (memory_file()?, memory_file()?);
+        let output = memory_file()?;
+        let message = memory_file()?;
         let mut child = Command::new(&self.launcher)
             .arg(confine::FLAG)
             .args(command)

@@ -180,7 +180,8 @@ impl Bench {
         at_once: usize,
         one: impl Fn(usize) -> F,
     ) {
-        let (started, cpu) = (Instant::now(), cpu_seconds(&self.child));
+        let started = Instant::now();
+        let cpu = cpu_seconds(&self.child);
         futures::stream::iter(0..count).for_each_concurrent(at_once, one).await;
         let seconds = started.elapsed().as_secs_f64();
         let cpu = cpu_seconds(&self.child) - cpu;
@@ -211,7 +212,8 @@ async fn send() {
 
     let chunks: Vec<Chunk> = (0..8).map(|n| sample(4 * MIB, n)).collect();
     let small: Vec<Chunk> = (0..8).map(|n| sample(4 << 10, n)).collect();
-    let (handle, to) = (&bench.handle, bench.to);
+    let handle = &bench.handle;
+    let to = bench.to;
     for round in 1..=3 {
         for at_once in [4, 16] {
             let what = format!("push 4 MiB, {at_once} at once, round {round}");

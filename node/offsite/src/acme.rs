@@ -219,7 +219,8 @@ impl Authority {
 /// # Errors
 /// No key could be generated.
 pub fn challenge_certificate(name: &str, digest: &[u8; 32]) -> Result<Certificate> {
-    let (key, mut params) = (rcgen::KeyPair::generate()?, rcgen::CertificateParams::new([name.to_owned()])?);
+    let key = rcgen::KeyPair::generate()?;
+    let mut params = rcgen::CertificateParams::new([name.to_owned()])?;
     params.custom_extensions.push(rcgen::CustomExtension::new_acme_identifier(digest));
     let pem = key.serialize_pem() + &params.self_signed(&key)?.pem();
     Certificate::from_pem(pem.as_bytes(), CHALLENGE_PROTOCOL)

@@ -94,7 +94,8 @@ impl Io for Connection {
     }
 
     fn put(&self, path: String, bytes: Bytes) -> LocalBoxFuture<'static, Result<()>> {
-        let (storage, cancel) = (self.storage.clone(), self.cancel.clone());
+        let storage = self.storage.clone();
+        let cancel = self.cancel.clone();
         let task =
             AbortOnDropHandle::new(tokio::spawn(
                 async move { unless(&cancel, storage.put(&path, bytes)).await },

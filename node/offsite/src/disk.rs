@@ -60,7 +60,8 @@ impl Disk {
         path: &str,
         work: impl FnOnce(&Path, &Path) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (root, full) = (self.root.clone(), self.root.join(path));
+        let root = self.root.clone();
+        let full = self.root.join(path);
         let task = tokio::task::spawn_blocking(move || work(&root, &full));
         let result = self.meter.watch(STALL, async { task.await? }).await;
         result.with_context(|| format!("{verb} {}", self.root.join(path).display()))
@@ -70,7 +71,8 @@ impl Disk {
 #[async_trait]
 impl Storage for Disk {
     async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
-        let (mut files, mut open) = (Vec::new(), vec![folder.as_str().to_owned()]);
+        let mut files = Vec::new();
+        let mut open = vec![folder.as_str().to_owned()];
         while let Some(path) = open.pop() {
             let may_create = self.may_create;
             let read = move |root: &Path, folder: &Path| {
@@ -116,11 +118,14 @@ impl Storage for Disk {
 
     async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
         self.meter.pass(bytes.len()).await;
-        let (may_create, mut is_first, name) = (self.may_create, false, path.replace('/', "-"));
+        let may_create = self.may_create;
+        let mut is_first = false;
+        let name = path.replace('/', "-");
         self.first_write.call_once(|| is_first = true);
         self.run("write", path, move |root, path| {
             check_plugged(root, may_create)?;
-            let (folder, temporary) = (path.parent().unwrap_or(root), root.join(TEMPORARY));
+            let folder = path.parent().unwrap_or(root);
+            let temporary = root.join(TEMPORARY);
             if is_first {
                 if_present(fs::remove_dir_all(&temporary))?;
             }

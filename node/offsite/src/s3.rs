@@ -174,7 +174,8 @@ impl S3 {
 
     async fn exchange(&self, request: RequestBuilder) -> Result<Answer> {
         let exchange = async {
-            let (mut response, mut body) = (request.send().await.map_err(http::cause)?, Vec::new());
+            let mut response = request.send().await.map_err(http::cause)?;
+            let mut body = Vec::new();
             while let Some(piece) = response.chunk().await.map_err(http::cause)? {
                 ensure!(
                     body.len() + piece.len() <= MAX_BYTES,
@@ -218,10 +219,8 @@ impl Storage for S3 {
                 format!("the target's listing is not S3's ({})", answer.quote(&self.credentials))
             })?;
             files.extend(page.contents.into_iter().filter_map(|object| {
-                let (id, written_at) = (
-                    object.key.rsplit('/').next()?.parse().ok()?,
-                    object.last_modified.and_then(|at| at.parse().ok()),
-                );
+                let id = object.key.rsplit('/').next()?.parse().ok()?;
+                let written_at = object.last_modified.and_then(|at| at.parse().ok());
                 Some(ListedFile { id, size: object.size.unwrap_or(u64::MAX), written_at })
             }));
             let Some(next) = page.next_continuation_token else { return Ok(files) };
@@ -252,7 +251,8 @@ impl Storage for S3 {
 
     async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
         // The server checks it, and a bucket with object lock requires it.
-        let (key, hashed) = (self.key(path), bytes.clone());
+        let key = self.key(path);
+        let hashed = bytes.clone();
         let md5 = base64_simd::STANDARD
             .encode_to_string(tokio::task::spawn_blocking(move || Md5::digest(hashed)).await?);
         let sent = Arc::new(AtomicUsize::new(0));

@@ -77,7 +77,8 @@ impl Meter {
 
     /// Runs `work` until no byte has passed for `stall`.
     pub async fn watch<T>(&self, stall: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let (mut work, passed) = (std::pin::pin!(work), || self.progress.bytes.load(Ordering::Relaxed));
+        let mut work = std::pin::pin!(work);
+        let passed = || self.progress.bytes.load(Ordering::Relaxed);
         loop {
             let before = passed();
             if let Ok(result) = tokio::time::timeout(stall, &mut work).await {

@@ -296,13 +296,16 @@ impl Driver {
                 let sender = self.catalog.waiting.commands.lock().remove(&id);
                 // The outcome stands even if the caller has gone. Only the caller could use a new dot, so close it.
                 if let Some(Outcome::Begun { dot }) = sender.and_then(|sender| sender.send(outcome).err()) {
-                    let (catalog, stop) = (self.catalog.clone(), tasks.stop().clone());
+                    let catalog = self.catalog.clone();
+                    let stop = tasks.stop().clone();
                     tasks.spawn(async move { catalog.close(dot, &stop).await });
                 }
             }
             Output::Request { to, id, request, deadline } => {
-                let (swarm, catalog) = (swarm.clone(), self.catalog.clone());
-                let (service, question) = (swarm::Service::Catalog, request.to_bytes());
+                let swarm = swarm.clone();
+                let catalog = self.catalog.clone();
+                let service = swarm::Service::Catalog;
+                let question = request.to_bytes();
                 tasks.spawn(async move {
                     let answer = ask(&swarm, to, service, question, deadline, Response::from_bytes).await;
                     let result = answer.ok_or(Unreachable);
@@ -317,7 +320,8 @@ impl Driver {
                     return reply.send(body);
                 }
                 // Building a page blocks clients, and a sync may have thousands. Delaying the reply paces the next request.
-                let (swarm, stop) = (swarm.clone(), tasks.stop().clone());
+                let swarm = swarm.clone();
+                let stop = tasks.stop().clone();
                 tasks.spawn(async move {
                     stop.run_until_cancelled(swarm.throttle().rest(asked.elapsed())).await;
                     reply.send(body);
@@ -383,7 +387,8 @@ impl Driver {
             Output::Written { name, .. } | Output::Conflict { name } if name.is_system() => {}
             Output::Written { name, dot, created_at, deleted, by } => {
                 debug!(%name, version = %dot, deleted, by = by.as_ref().map(CallerId::as_str), "written");
-                let (version, created_at) = (dot.to_string(), Some(created_at));
+                let version = dot.to_string();
+                let created_at = Some(created_at);
                 let _ = events.send(api::Event::Written { name, version, created_at, deleted, by });
             }
             Output::Repaired(versions) => {

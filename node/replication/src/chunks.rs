@@ -299,9 +299,11 @@ impl Chunks {
 
     /// Calls `decide` with what this node knows of the cluster now.
     fn with_cluster<T>(&self, decide: impl FnOnce(&Cluster<'_>) -> T) -> T {
-        let (view, links) = (self.view(), self.handles.swarm.links());
+        let view = self.view();
+        let links = self.handles.swarm.links();
         let status = self.handles.roster_status.borrow().clone();
-        let (roster, link) = (status.roster.as_deref(), &|peer| links.to(peer).measured());
+        let roster = status.roster.as_deref();
+        let link = &|peer| links.to(peer).measured();
         decide(&Cluster {
             me: self.me(),
             now: links.now(),
@@ -392,7 +394,8 @@ impl Chunks {
         let Ok(permit) = self.shared.repairs.clone().try_acquire_owned() else { return };
         let swarm = self.handles.swarm.clone();
         self.handles.tasks.spawn(async move {
-            let (_permit, bytes) = (permit, question.to_bytes());
+            let _permit = permit;
+            let bytes = question.to_bytes();
             if let Err(error) = swarm.call(peer, Service::Replicator, bytes.into(), REVIEW_WITHIN).await {
                 debug!(%peer, ?question, %error, "could not ask a peer to repair a stripe");
             }

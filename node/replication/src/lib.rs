@@ -166,7 +166,8 @@ impl RosterStatus {
 
     /// The admission state of node `me`, for health; `None` until its catalog is open.
     pub fn report(&self, me: &NodeId) -> Option<api::Standing> {
-        let (database, roster) = (self.database?, self.roster.as_ref());
+        let database = self.database?;
+        let roster = self.roster.as_ref();
         Some(api::Standing {
             roster: roster.map_or(0, |roster| roster.number),
             is_registered: roster

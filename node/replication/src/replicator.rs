@@ -230,7 +230,8 @@ impl Driver {
         (handle, inbox): (Handle, Inbox),
         left: CancellationToken,
     ) -> Self {
-        let (me, handles) = (handles.me, handles.clone());
+        let me = handles.me;
+        let handles = handles.clone();
         let (sender, inputs) = mpsc::unbounded_channel();
         let drifted = Counter::default();
         handles.metrics.register(|registry| {
@@ -430,7 +431,8 @@ impl Driver {
         while let Some(action) = self.machine.poll_action() {
             match action {
                 Action::Note(note) => {
-                    let (store, before) = (self.handles.store.clone(), self.noted.clone());
+                    let store = self.handles.store.clone();
+                    let before = self.noted.clone();
                     let noting = async move {
                         before.await;
                         if let Err(error) = store.holdings().note(note).await {

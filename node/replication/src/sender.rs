@@ -87,7 +87,8 @@ impl Sender {
         let mut lanes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut aims = Aims::default();
         let mut redirected_at: Option<Instant> = None;
-        let (mut lagging, mut round_trip) = (BTreeSet::new(), Duration::ZERO);
+        let mut lagging = BTreeSet::new();
+        let mut round_trip = Duration::ZERO;
         while !stop.is_cancelled() {
             let view = self.handles.view.borrow_and_update().clone();
             let now_alive: BTreeSet<NodeId> =
@@ -183,7 +184,9 @@ impl Sender {
 
     /// Redirects the rows whose target is no longer an owner, and returns the others.
     async fn redirect(&self, rows: Vec<DueRow>, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
-        let (mut kept, mut moved, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut moved = Vec::new();
+        let mut copies = Vec::new();
         for row in rows {
             match aims.aim(row.target, row.chunk.key()) {
                 Aim::Keep => kept.push(row),
@@ -212,7 +215,8 @@ impl Sender {
         rows: Vec<DueRow>,
         aims: Aims,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let (chunks, grew) = (self.chunks.clone(), self.grew.clone());
+        let chunks = self.chunks.clone();
+        let grew = self.grew.clone();
         let Handles { store, events, metrics, tasks, .. } = self.handles.clone();
         let aims = Arc::new(aims);
         let deliveries = self.deliveries.clone();
@@ -236,7 +240,9 @@ impl Sender {
                 all_recorded = all_recorded.and(store.queue().failed(waiting).await);
             }
             let attempts = futures::stream::iter(rows).map(|row| {
-                let (chunks, store, aims) = (chunks.clone(), store.clone(), aims.clone());
+                let chunks = chunks.clone();
+                let store = store.clone();
+                let aims = aims.clone();
                 async move {
                     let result = chunks.deliver(target, row.chunk, &row.dots).await;
                     let refusal = result.as_ref().err().and_then(|error| error.downcast_ref::<PeerError>());

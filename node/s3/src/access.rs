@@ -194,7 +194,8 @@ impl Doorkeeper {
             }
         };
         let Some(folder) = buckets.iter().find(|folder| caller.touches(folder)) else { return Ok(()) };
-        let (bucket, domain) = (folder.trim_end_matches('/'), &host[folder.len()..]);
+        let bucket = folder.trim_end_matches('/');
+        let domain = &host[folder.len()..];
         Err(s3_error!(
             InvalidRequest,
             "The host {host} may name the bucket {bucket} or this node. Set S3_DOMAIN on the node to the client's \

@@ -51,13 +51,14 @@ pub async fn complete(
     }
     let announced = sums::in_headers(&asker.headers)?.map(|(algorithm, sum)| (algorithm, sum.to_owned()));
     let asked = announced.as_ref().map(|(algorithm, _)| *algorithm);
-    let (first, now) =
-        (ChecksumChoice::of(&upload), ChecksumChoice::parse(asked, asker.header("x-amz-checksum-type"))?);
+    let first = ChecksumChoice::of(&upload);
+    let now = ChecksumChoice::parse(asked, asker.header("x-amz-checksum-type"))?;
     let chosen = ChecksumChoice {
         algorithm: now.algorithm.or(first.algorithm),
         is_full: now.is_full.or(first.is_full),
     };
-    let (settings, asker_after) = (settings::recent(asker, &input.bucket).await?, Arc::clone(asker));
+    let settings = settings::recent(asker, &input.bucket).await?;
+    let asker_after = Arc::clone(asker);
     let completion = Completion {
         asker: Arc::clone(asker),
         id,
@@ -67,7 +68,9 @@ pub async fn complete(
         announced: announced.map(|(_, sum)| sum),
         size: input.mpu_object_size,
     };
-    let (location, bucket, key) = (names::url(&asker.bucket_url, &input.key), input.bucket, input.key);
+    let location = names::url(&asker.bucket_url, &input.key);
+    let bucket = input.bucket;
+    let key = input.key;
     let mut completing = async move {
         let WrittenObject { sums, version_id, expiration } =
             completion.run(&bucket, &key, settings.versioning).await?;
@@ -105,7 +108,8 @@ struct Completion {
 
 impl Completion {
     async fn run(self, bucket: &str, key: &str, versioning: Option<Versioning>) -> S3Result<WrittenObject> {
-        let (asker, name) = (&self.asker, &self.upload.name);
+        let asker = &self.asker;
+        let name = &self.upload.name;
         let tags = self.listed.iter().map(|(_, part)| part.e_tag.as_ref().map_or("", |tag| tag.value()));
         let mut sums = Sums { etag: whole_tag(tags), ..Sums::default() };
         // Parts may be listed by number alone. Once they are deleted, only their count can be compared.
@@ -228,7 +232,8 @@ impl Completion {
             let sum = base64_simd::STANDARD.decode_to_vec(self.sum_of(part, algorithm).await?);
             sums.push((part.size, sum.map_err(|_| bad_digest())?));
         }
-        let (full, composite) = (full_sum(algorithm, &sums), Some(composite_sum(algorithm, &sums)));
+        let full = full_sum(algorithm, &sums);
+        let composite = Some(composite_sum(algorithm, &sums));
         // If the client has named no type, the default comes first, but its own checksum may be of either.
         let candidates = match self.chosen.is_full {
             Some(true) if full.is_some() => [full, None],

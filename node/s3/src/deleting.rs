@@ -108,7 +108,8 @@ pub async fn one(asker: &Asker, input: DeleteObjectInput) -> S3Result<DeleteObje
     let if_match = conditions::read_tags(&asker.headers, "if-match");
     let DeleteOutcome { id, is_marker } =
         delete(asker, names::object(bucket, &input.key)?, wanted, if_match).await?;
-    let (version_id, delete_marker) = (id.map(|id| id.to_string()), is_marker.then_some(true));
+    let version_id = id.map(|id| id.to_string());
+    let delete_marker = is_marker.then_some(true);
     Ok(DeleteObjectOutput { version_id, delete_marker, ..DeleteObjectOutput::default() })
 }
 
@@ -124,7 +125,9 @@ async fn delete_key(
     versioning: Option<Versioning>,
     objects: Vec<(usize, ObjectIdentifier)>,
 ) -> Vec<(usize, S3Result<DeleteOutcome>)> {
-    let (mut results, mut together, mut target) = (Vec::new(), Vec::new(), None);
+    let mut results = Vec::new();
+    let mut together = Vec::new();
+    let mut target = None;
     for (at, object) in objects {
         let found = names::object(bucket, &object.key)
             .and_then(|name| Ok((name, VersionSelector::under(versioning, id_of(&object))?)));
@@ -145,7 +148,8 @@ async fn delete_key(
 }
 
 pub async fn many(asker: &Asker, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
-    let (bucket, objects) = (&input.bucket, input.delete.objects);
+    let bucket = &input.bucket;
+    let objects = input.delete.objects;
     let versioning = buckets::demand_for_write(asker, bucket).await?.versioning;
     if objects.len() > MAX_DELETED {
         return Err(s3_error!(MalformedXML, "One request deletes at most {MAX_DELETED} objects."));
@@ -158,7 +162,8 @@ pub async fn many(asker: &Asker, input: DeleteObjectsInput) -> S3Result<DeleteOb
         stream::iter(by_key.into_values()).map(|objects| delete_key(asker, bucket, versioning, objects));
     let mut results = deleting.buffer_unordered(DELETED_AT_ONCE).concat().await;
     results.sort_by_key(|(at, _)| *at);
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut errors = Vec::new();
     for (object, (_, result)) in objects.into_iter().zip(results) {
         let version_id = id_of(&object).filter(|_| versioning.is_some()).map(str::to_owned);
         match result {

@@ -65,7 +65,9 @@ fn text(bytes: &[u8]) -> S3Result<&str> {
 pub fn normalize(xml: &[u8], paths: &[&str]) -> S3Result<String> {
     let mut reader = quick_xml::Reader::from_str(text(xml)?);
     reader.config_mut().expand_empty_elements = true;
-    let (mut open, mut elements, mut out) = (Vec::<String>::new(), 0, String::with_capacity(xml.len()));
+    let mut open = Vec::<String>::new();
+    let mut elements = 0;
+    let mut out = String::with_capacity(xml.len());
     loop {
         match reader.read_event().map_err(malformed)? {
             Event::Start(start) => {

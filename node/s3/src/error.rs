@@ -83,7 +83,8 @@ pub fn write_error(error: WriteError) -> S3Error {
             unavailable(error)
         }
         WriteError::Unfinished { left, cause } if cause.is_conflict() => {
-            let (message, mut answer) = (format!("{left} (cause: {cause})"), write_error(*cause));
+            let message = format!("{left} (cause: {cause})");
+            let mut answer = write_error(*cause);
             answer.set_message(message);
             answer
         }

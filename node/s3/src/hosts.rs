@@ -119,7 +119,8 @@ impl Hosts {
         let decoded = percent_decode_str(&path).decode_utf8().map_err(|_| invalid())?;
         let rest = decoded.strip_prefix('/').filter(|rest| !rest.starts_with('/')).ok_or_else(invalid)?;
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
-        let (bucket, key) = (bucket.to_owned(), key.to_owned());
+        let bucket = bucket.to_owned();
+        let key = key.to_owned();
         let doubtful_host = (style == Style::ProbablyPath).then(|| authority.host.to_string());
         Ok(Target { bucket, key, path, bucket_url, doubtful_host })
     }

@@ -24,7 +24,8 @@ pub fn confirm_at_end(
     before: Bucket,
     piece: ContentPiece,
 ) -> (ContentPiece, impl Future<Output = Option<S3Error>>) {
-    let ((end, ended), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel::<()>());
+    let (end, ended) = oneshot::channel();
+    let (confirm, confirmed) = oneshot::channel::<()>();
     let waiting = async move {
         let _ = end.send(());
         confirmed.await.err().map(|_| Err(BodyError::Broken("its bucket was not confirmed".to_owned())))
@@ -56,7 +57,8 @@ pub async fn keep_settings(asker: &Asker, bucket: &str, before: Bucket) -> S3Res
     if before.versioning.is_none() {
         return Ok(());
     }
-    let (services, folder) = (asker.unchecked(), names::folder(bucket)?);
+    let services = asker.unchecked();
+    let folder = names::folder(bucket)?;
     let keeping = async {
         if services.recent_bucket_settings(&folder).await?.versioning.is_some() {
             return Ok(());

@@ -107,7 +107,8 @@ impl ListingRequest {
 
     fn objects(&self, page: Page, with_owner: bool) -> Option<Vec<Object>> {
         let object = |(key, LiveName { head, .. }): (String, LiveName)| {
-            let (created_at, content) = (object_version::created_at(&head), head.content?);
+            let created_at = object_version::created_at(&head);
+            let content = head.content?;
             Some(Object {
                 key: Some(self.write_key(&key)),
                 size: Some(content.size as i64),

@@ -128,7 +128,8 @@ pub async fn put(asker: &Asker, input: UploadPartInput) -> S3Result<UploadPartOu
 pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadPartCopyOutput> {
     let (id, _) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
     let source = writing::open_source(asker).await?;
-    let (copy_source_version_id, Object { file, content, .. }) = (source.version_id(), source);
+    let copy_source_version_id = source.version_id();
+    let Object { file, content, .. } = source;
     let range = asker.header("x-amz-copy-source-range").map(|text| match s3s::dto::Range::parse(text) {
         Ok(s3s::dto::Range::Int { first, last: Some(last) }) if first <= last && last < content.size => {
             Ok(first..last + 1)

@@ -41,7 +41,8 @@ fn is_confined_to(folder: &Name, key: &KeyInfo) -> bool {
 
 /// The public keys in force. The caller has just made a listing, so this node knows those made through others.
 async fn public_keys(asker: &Asker) -> S3Result<Vec<KeyInfo>> {
-    let (mut keys, mut after) = (Vec::new(), None);
+    let mut keys = Vec::new();
+    let mut after = None;
     loop {
         let page = asker.unchecked().keys(after).await.map_err(read_error)?;
         for key in page.keys.into_iter().filter(|key| key.kind == KeyKind::Public) {

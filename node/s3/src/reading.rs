@@ -152,8 +152,8 @@ pub async fn get(asker: &Asker, input: GetObjectInput) -> S3Result<S3Response<Ge
             tracing::warn!(%error, "a download failed");
         }
     });
-    let (body, metadata) =
-        (Some(StreamingBlob::wrap(body)), Some(metadata::user_metadata(&content.attributes)));
+    let body = Some(StreamingBlob::wrap(body));
+    let metadata = Some(metadata::user_metadata(&content.attributes));
     let output =
         GetObjectOutput { body, content_length, content_range, metadata, ..GetObjectOutput::default() };
     Ok(S3Response::with_headers(output, headers))
@@ -162,8 +162,8 @@ pub async fn get(asker: &Asker, input: GetObjectInput) -> S3Result<S3Response<Ge
 pub async fn head(asker: &Asker, input: HeadObjectInput) -> S3Result<S3Response<HeadObjectOutput>> {
     let Selection { content, bytes, content_range, headers, .. } =
         select(asker, &input.bucket, &input.key, input.range, input.part_number).await?;
-    let (content_length, metadata) =
-        (Some((bytes.end - bytes.start) as i64), Some(metadata::user_metadata(&content.attributes)));
+    let content_length = Some((bytes.end - bytes.start) as i64);
+    let metadata = Some(metadata::user_metadata(&content.attributes));
     let output = HeadObjectOutput { content_length, content_range, metadata, ..HeadObjectOutput::default() };
     Ok(S3Response::with_headers(output, headers))
 }
@@ -174,7 +174,8 @@ pub async fn attributes(
 ) -> S3Result<GetObjectAttributesOutput> {
     let object = object::open(asker, &input.bucket, &input.key).await?;
     describe(asker, &object, &Sums::etag(&object.content))?;
-    let (version_id, Object { file, content, .. }) = (object.version_id(), object);
+    let version_id = object.version_id();
+    let Object { file, content, .. } = object;
     let wanted = || input.object_attributes.iter().flat_map(|list| list.as_str().split(','));
     let wants = |attribute: &str| wanted().any(|word| word.trim() == attribute);
     let sums = Sums::read(&content).unwrap_or_default();

@@ -168,7 +168,8 @@ pub fn of_bytes(algorithm: &'static str, bytes: &[u8]) -> String {
 
 /// The checksum of a stored file, which is read for it.
 pub async fn of_stored(file: &OpenFile, size: u64, algorithm: &'static str) -> S3Result<String> {
-    let (mut pieces, mut hasher) = (file.read(0..size), hasher(&[algorithm]));
+    let mut pieces = file.read(0..size);
+    let mut hasher = hasher(&[algorithm]);
     while let Some(piece) = pieces.try_next().await.map_err(read_error)? {
         hasher.update(&piece);
     }
@@ -270,7 +271,8 @@ impl HashingBody {
         self.bytes += piece.len();
         self.received += piece.len() as u64;
         if self.bytes >= BATCH || self.waiting.len() == MAX_BATCH_PIECES {
-            let (mut hasher, pieces) = (Self::hasher(self.at).await?, std::mem::take(&mut self.waiting));
+            let mut hasher = Self::hasher(self.at).await?;
+            let pieces = std::mem::take(&mut self.waiting);
             self.bytes = 0;
             self.at = At::Away(tokio::task::spawn_blocking(move || {
                 hasher.update(&pieces);

@@ -67,7 +67,9 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
         .collect();
     found.sort_by(|(one, first), (other, second)| (one, &first.id).cmp(&(other, &second.id)));
     let most = input.max_uploads.unwrap_or(1000).clamp(0, 1000);
-    let (mut uploads, mut prefixes, mut last) = (Vec::new(), Vec::<String>::new(), None);
+    let mut uploads = Vec::new();
+    let mut prefixes = Vec::<String>::new();
+    let mut last = None;
     let after = (key_marker.clone().unwrap_or_default(), upload_id_marker.clone());
     let is_after = |key: &str, id: &str| match &after.1 {
         Some(marker) => (key, id) > (&after.0, marker),

@@ -153,7 +153,8 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     let replaces_tags = replaces(asker, "x-amz-tagging-directive")?;
     let algorithm = asker.header("x-amz-checksum-algorithm").map(sums::algorithm).transpose()?;
     let source = open_source(asker).await?;
-    let (copy_source_version_id, Object { file, content, tags, .. }) = (source.version_id(), source);
+    let copy_source_version_id = source.version_id();
+    let Object { file, content, tags, .. } = source;
     let Destination { name, protection, settings } = destination(asker, &input.bucket, &input.key).await?;
     // In a versioned bucket such a copy restores an older version, or renews the lock.
     if file.version.name == name

@@ -108,8 +108,8 @@ impl Backups {
         let roster_status = self.handles.roster_status.borrow();
         let cluster =
             roster_status.roster().ok_or_else(|| Error::Io(roster_status.reason()))?.constants.cluster;
-        let (cluster, runner) =
-            (format!("kepler-{:.12}", cluster.to_string()), format!("{name}@{}", self.handles.me));
+        let cluster = format!("kepler-{:.12}", cluster.to_string());
+        let runner = format!("{name}@{}", self.handles.me);
         Ok(Client { cluster, runner, limits: Limits::default() })
     }
 }

@@ -310,7 +310,8 @@ impl Cluster {
     }
 
     pub(crate) fn ring(&self) -> api::RingDump {
-        let (view, roster_status) = (self.view(), self.handles.roster_status.borrow());
+        let view = self.view();
+        let roster_status = self.handles.roster_status.borrow();
         let tokens = view.ring().tokens();
         api::RingDump {
             ring: ring_info(&view, &roster_status),
@@ -393,7 +394,9 @@ impl Cluster {
         let (asked, away) = if all { self.members.sample() } else { ([me].into(), BTreeSet::new()) };
         let millis = u64::try_from(past.as_millis()).unwrap_or(u64::MAX);
         let answers = self.members.ask(asked, &Question::Recent(millis)).await;
-        let (mut events, mut silent, mut measured) = (Vec::new(), away, BTreeMap::new());
+        let mut events = Vec::new();
+        let mut silent = away;
+        let mut measured = BTreeMap::new();
         for (node, answer) in answers {
             let Some(Answer::Recent(wire::Recent { samples, events: told })) = answer else {
                 silent.insert(node);

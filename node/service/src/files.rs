@@ -129,8 +129,8 @@ impl Files {
         protection: Option<Protection>,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let (writer, options) =
-            (self.writer.clone(), Options { by, role: Role::New(protection), ..Options::default() });
+        let writer = self.writer.clone();
+        let options = Options { by, role: Role::New(protection), ..Options::default() };
         self.writer.detached(async move { writer.write(request, options).await }).await
     }
 
@@ -143,7 +143,8 @@ impl Files {
         durability: Durability,
         by: Option<CallerId>,
     ) -> Result<(), WriteError> {
-        let (writer, name) = (self.writer.clone(), name.clone());
+        let writer = self.writer.clone();
+        let name = name.clone();
         let delete = async move { writer.delete(&name, version, precondition, durability, by).await };
         self.writer.detached(delete).await
     }
@@ -170,7 +171,8 @@ impl Files {
             (found, _) => found?,
         };
         let content = version.content.clone().ok_or_else(|| ReadError::NotFound(name.into()))?;
-        let (reader, dot) = (self.reader.clone(), version.dot);
+        let reader = self.reader.clone();
+        let dot = version.dot;
         Ok(OpenFile {
             is_only_version: version.depth() == 1 && found.survivors.len() == 1 && !found.has_tombstone,
             version,

@@ -454,8 +454,8 @@ impl GuardedServices {
     ) -> Result<Receipt, WriteError> {
         self.check_not_revoked().await?;
         self.check_write(&name)?;
-        let (description, durability) =
-            (Some(Description { content_type: None, attributes }), Durability::Quorum);
+        let description = Some(Description { content_type: None, attributes });
+        let durability = Durability::Quorum;
         let marker = WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None };
         self.services.files.write(marker, None, self.by.clone()).await
     }
@@ -621,7 +621,8 @@ impl GuardedServices {
     ) -> Result<Option<Lock>, WriteError> {
         self.check_lock(path).await?;
         // Every caller that a lock blocks can see its token, so the token proves nothing.
-        let (holder, locks) = (self.caller.id.to_string(), self.services.locks.locks(path).await?);
+        let holder = self.caller.id.to_string();
+        let locks = self.services.locks.locks(path).await?;
         let is_holder = locks.iter().any(|lock| lock.token == token && lock.holder == holder);
         if !is_holder && !self.caller.may_all(Right::Admin, "") {
             return Ok(None);

@@ -99,8 +99,8 @@ impl History {
         if !self.past.is_on().await? {
             return Ok(None);
         }
-        let (usage, policy) =
-            (self.past.usage("").await?, self.policies.all().await?.of_store(wall_clock())?);
+        let usage = self.past.usage("").await?;
+        let policy = self.policies.all().await?.of_store(wall_clock())?;
         Ok(Some(HistoryStatus {
             versions: usage.records,
             bytes: usage.bytes,

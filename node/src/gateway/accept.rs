@@ -80,7 +80,9 @@ pub(super) async fn run(listener: TcpListener, gateway: &Arc<Gateway>) {
             turn_away(stream, shared);
             continue;
         }
-        let (gateway, slots, idle) = (Arc::clone(gateway), Arc::clone(&slots), Arc::clone(&idle));
+        let gateway = Arc::clone(gateway);
+        let slots = Arc::clone(&slots);
+        let idle = Arc::clone(&idle);
         let cut_off = cut_off.clone();
         connections.spawn(async move {
             let slot = match free {
@@ -246,7 +248,8 @@ fn refuse(socket: Socket) {
 
 /// An answer written by hand, where no HTTP library runs.
 fn plain_answer(failure: &Failure) -> String {
-    let (status, body) = (failure.status(), failure.to_json());
+    let status = failure.status();
+    let body = failure.to_json();
     let retry = if status == StatusCode::SERVICE_UNAVAILABLE { "retry-after: 1\r\n" } else { "" };
     let length = body.len();
     format!(

@@ -56,7 +56,9 @@ impl Connection {
     /// A connection that has been let in: it is counted in `open` as long as it is there, and idles.
     pub fn new(idle: Arc<Idle>, open: Gauge) -> Arc<Self> {
         open.inc();
-        let (at, asked, gone) = (Mutex::default(), AtomicBool::new(false), CancellationToken::new());
+        let at = Mutex::default();
+        let asked = AtomicBool::new(false);
+        let gone = CancellationToken::new();
         let connection = Self { idle, open, at, asked, gone };
         connection.rest();
         Arc::new(connection)

@@ -18,7 +18,8 @@ const FILE: &str = "accepted-keys";
 
 /// A warning if the node has none of the keys with which it last reached other members.
 pub fn warning(config: &Config) -> Option<&'static str> {
-    let (accepted, own) = (std::fs::read_to_string(path(config)).ok()?, hashes(config));
+    let accepted = std::fs::read_to_string(path(config)).ok()?;
+    let own = hashes(config);
     let is_kept = own.lines().any(|hash| accepted.lines().any(|line| line == hash));
     (!is_kept && !accepted.is_empty())
         .then_some("CLUSTER_KEY: is not the key with which this node last reached the other members")

@@ -53,7 +53,8 @@ pub(super) fn connect(
     tasks: Tasks,
 ) -> Result<ConnectedNode> {
     let Disk { store, opened, remembered, capacity, .. } = disk;
-    let (id, network) = (config.node.id, &config.network);
+    let id = config.node.id;
+    let network = &config.network;
     let cluster_keys: Vec<[u8; 32]> = config.security.cluster_keys.iter().map(|k| *k.expose()).collect();
     let keys = secrets::key_ring(&cluster_keys)?;
     let (view_source, view) = watch::channel(Arc::new(View::new(1, [])));

@@ -32,7 +32,8 @@ impl LinkMetrics {
     }
 
     pub(super) fn set(&self, links: &Links) {
-        let (now, links) = (links.now(), links.all());
+        let now = links.now();
+        let links = links.all();
         [&self.round_trip, &self.throughput, &self.lagging].into_iter().for_each(Family::clear);
         for (peer, link) in links {
             let labels = vec![("peer", peer.to_string())];

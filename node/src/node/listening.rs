@@ -36,7 +36,8 @@ impl BoundPorts {
 
     /// Writes it durably, because it keeps a node from founding a cluster anew.
     pub async fn save(self, data_dir: &Path) -> Result<()> {
-        let (path, json) = (data_dir.join(FILE), serde_json::to_vec(&self)?);
+        let path = data_dir.join(FILE);
+        let json = serde_json::to_vec(&self)?;
         let shown = path.display().to_string();
         let written = tokio::task::spawn_blocking(move || replace_file(&path, 0o600, &json)).await?;
         written.with_context(|| format!("write {shown}"))

@@ -72,7 +72,8 @@ pub(super) async fn events(
                 latest.has_peers.notify_one();
             }
             Swim(swim::Event::PushPull { to }) => {
-                let (gossip, swarm) = (gossip.clone(), swarm.clone());
+                let gossip = gossip.clone();
+                let swarm = swarm.clone();
                 tasks.spawn(async move {
                     let Ok(payload) = gossip.payload().await else { return };
                     let answer =
@@ -84,7 +85,8 @@ pub(super) async fn events(
                 });
             }
             Swim(swim::Event::StreamProbe { target, token }) => {
-                let (gossip, swarm) = (gossip.clone(), swarm.clone());
+                let gossip = gossip.clone();
+                let swarm = swarm.clone();
                 tasks.spawn(async move {
                     let ok = swarm.ping(target, PROBE_WITHIN).await;
                     let _ = gossip.stream_probed(token, ok).await;

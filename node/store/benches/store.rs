@@ -51,7 +51,8 @@ async fn measure(dir: &std::path::Path, clients: u64, time: Duration, size: usiz
     for task in tasks {
         latencies.extend(task.await.expect("a client ends"));
     }
-    let (took, cpu) = (begun.elapsed().as_secs_f64(), cpu_time() - before);
+    let took = begun.elapsed().as_secs_f64();
+    let cpu = cpu_time() - before;
     latencies.sort_unstable();
     let count = latencies.len();
     let at = |share: f64| latencies[((count - 1) as f64 * share) as usize].as_secs_f64() * 1e3;

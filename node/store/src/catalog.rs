@@ -192,7 +192,8 @@ impl Storage for SqlStorage<'_> {
     fn put_stub(&mut self, stub: &Stub) -> Result<()> {
         self.memory.cache.get_mut().raise_ceiling(DotTable::Stubs, &stub.dot);
         let (node, generation, sequence) = dot_params(&stub.dot);
-        let (name, by) = (stub.name.as_ref().map(Name::as_str), stub.by.map(|by| by.to_string()));
+        let name = stub.name.as_ref().map(Name::as_str);
+        let by = stub.by.map(|by| by.to_string());
         self.write(
             "INSERT INTO stubs (owner_node, generation, sequence, name, superseded_by) VALUES (?1, ?2, ?3, ?4, ?5)
              ON CONFLICT DO UPDATE SET name = excluded.name, superseded_by = excluded.superseded_by",
@@ -247,7 +248,8 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn note_replaced(&mut self, version: &Version, gone_at: Option<UnixMillis>) -> Result<()> {
-        let (gone_at, dot) = (gone_at.map(|at| saturate(at.0)), version.dot.to_string());
+        let gone_at = gone_at.map(|at| saturate(at.0));
+        let dot = version.dot.to_string();
         let record = encode(&Survivor { version: version.clone(), published: true });
         self.write(NOTE_REPLACED, params![version.name.as_str(), gone_at, dot, record])?;
         self.memory.buffered.trims.insert(FORGET_REPLACED, KEPT_REPLACED);

@@ -108,9 +108,11 @@ pub(crate) fn insert_row(
     recovered: bool,
     dots: &[Dot],
 ) -> rusqlite::Result<bool> {
-    let (text, now) = (id.to_string(), wall_millis());
+    let text = id.to_string();
+    let now = wall_millis();
     let path = blobs::path_of(id, packed);
-    let (verified_at, first) = ((!recovered).then_some(now), dots.first().map(Dot::to_string));
+    let verified_at = (!recovered).then_some(now);
+    let first = dots.first().map(Dot::to_string);
     let inserted = db
         .prepare_cached(
             "INSERT INTO chunks (id, size, path, created_at, verified_at, recovered, packed, file_id)
@@ -302,7 +304,8 @@ impl StoredChunks {
 
     /// Stores a small chunk with its references.
     fn pack(&self, db: &Connection, entry: &Entry, sealed: SealedCopy) -> Result<PackOutcome, DatabaseError> {
-        let (id, bytes) = (entry.chunk.id(), entry.chunk.bytes().as_ref());
+        let id = entry.chunk.id();
+        let bytes = entry.chunk.bytes().as_ref();
         if bytes.len() > SMALL_BYTES {
             return Ok(PackOutcome::NeedsFile);
         }
@@ -350,7 +353,8 @@ impl StoredChunks {
 
     /// Stores a chunk as a file of its own.
     async fn put_file(&self, chunk: SlicedChunk, dots: Vec<Dot>, recovered: bool) -> Result<(), WriteError> {
-        let (id, size) = (chunk.id(), chunk.size() as u64);
+        let id = chunk.id();
+        let size = chunk.size() as u64;
         let is_cached = dots.first().is_none_or(|dot| self.caching.admit(*dot, size));
         let store = self.clone();
         let write = move || -> Result<DurableFile, WriteError> {
@@ -404,7 +408,8 @@ impl StoredChunks {
         recovered: bool,
         mut written: DurableFile,
     ) -> Result<(), WriteError> {
-        let (references, sums) = (self.references.clone(), std::mem::take(&mut written.sums));
+        let references = self.references.clone();
+        let sums = std::mem::take(&mut written.sums);
         let disk = written.disk;
         let insert = move |db: &Connection| -> Result<Option<DiskId>, DatabaseError> {
             let is_new = insert_row(db, &id, size, None, false, &dots)?;
@@ -417,7 +422,8 @@ impl StoredChunks {
             }
             Ok(superfluous.filter(|_| !is_new))
         };
-        let (db, blobs) = (self.db.clone(), self.blobs.clone());
+        let db = self.db.clone();
+        let blobs = self.blobs.clone();
         let entering = async move {
             let _held = (lock, written);
             if let Some(other) = db.execute_without_savepoint(insert).await? {
@@ -608,7 +614,9 @@ impl StoredChunks {
         self.blobs
             .run(move || {
                 let read = |db: &Connection| {
-                    let (mut judge, mut read, mut bytes) = (Judge::new(db), Vec::new(), 0);
+                    let mut judge = Judge::new(db);
+                    let mut read = Vec::new();
+                    let mut bytes = 0;
                     for id in &ids {
                         let kept = judge.kept(id)?.filter(|kept| kept.size <= SMALL_BYTES as u64);
                         bytes += kept.as_ref().map_or(0, |kept| kept.size);

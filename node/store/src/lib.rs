@@ -124,8 +124,8 @@ impl Store {
         };
         // Several disks are scanned after every start.
         if was_unclean && !blobs.disks().has_others() {
-            let (scrubber, failed) =
-                (scrubber.clone(), "the search for chunk files without a database row failed");
+            let scrubber = scrubber.clone();
+            let failed = "the search for chunk files without a database row failed";
             threads::in_background("store-strays", failed, move || scrubber.adopt_strays());
         }
         let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone(), promise));

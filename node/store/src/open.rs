@@ -126,7 +126,8 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     note_epoch(&lock, taken.epoch).map_err(DiskError::when("write", &layout.lock()))?;
     sync_folder(&layout.root).map_err(DiskError::when("sync", &layout.root))?;
 
-    let (readers, clock) = (open_readers(&layout.database())?, taken.clock);
+    let readers = open_readers(&layout.database())?;
+    let clock = taken.clock;
     let (checking, open) = std::sync::mpsc::channel();
     let has_quotas = quotas::any(&taken.connection)?;
     let capacity = Capacity::new(config.capacity, measure::held_bytes(&taken.connection)?);

@@ -116,7 +116,8 @@ impl Writer {
     fn run(mut self) {
         while self.inbox.wait(self.patience(), self.replica.is_some()) {
             self.look_for_room();
-            let (reads, idle) = (self.inbox.has_reading(), !self.inbox.has_others());
+            let reads = self.inbox.has_reading();
+            let idle = !self.inbox.has_others();
             let closing = if reads { self.batch(Inbox::next_reading) } else { None };
             let more = closing.is_none() && !(reads && idle);
             if let Some(closing) = if more { self.batch(Inbox::next) } else { closing } {
@@ -148,7 +149,8 @@ impl Writer {
 
     /// One transaction of what `next` has. Returns whom to tell that the store is closed, if that was asked.
     fn batch(&mut self, next: Next) -> Option<oneshot::Sender<()>> {
-        let (mut batch, changes) = (Batch::default(), self.connection.total_changes());
+        let mut batch = Batch::default();
+        let changes = self.connection.total_changes();
         let stopped = self.stopped.borrow().clone();
         let outcome = match stopped {
             None => self.transact(next, &mut batch),
@@ -198,7 +200,8 @@ impl Writer {
     }
 
     fn transact(&mut self, next: Next, batch: &mut Batch) -> Result<(), Failure> {
-        let (changes, started) = (self.connection.total_changes(), self.clock.now());
+        let changes = self.connection.total_changes();
+        let started = self.clock.now();
         if let Err(error) = self.begin(started) {
             self.refuse(next, batch);
             return Err(self.judge(error, batch));

@@ -96,7 +96,8 @@ impl KeyInfo {
     pub fn new(key: Key, last_used: Option<UnixMillis>) -> Self {
         let is_device = key.is_device();
         let Key { owner, id, name, grants, created_at, expires, made_by, password, .. } = key;
-        let (has_password, user) = (password.is_some(), owner.map(|owner| owner.name));
+        let has_password = password.is_some();
+        let user = owner.map(|owner| owner.name);
         Self {
             kind: id.kind(),
             id,

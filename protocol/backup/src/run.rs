@@ -224,7 +224,8 @@ impl Run<'_> {
     }
 
     async fn end_version(&mut self, entry: Entry, leaves: Readable<Vec<Id>>) -> Result<()> {
-        let (report, name) = (&mut self.report, entry.name.clone());
+        let report = &mut self.report;
+        let name = entry.name.clone();
         self.done += 1;
         match self.problem.take().map_or(leaves, Err) {
             Ok(leaves) => {

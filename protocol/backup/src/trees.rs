@@ -99,9 +99,11 @@ impl Trees {
     pub fn finish(&mut self, settings: Vec<u8>, now: UnixMillis) -> Id {
         self.close_down_to(0);
         self.close_batch();
-        let (mut cluster, mut root) = (Open::default(), Open::default());
+        let mut cluster = Open::default();
+        let mut root = Open::default();
         cluster.insert("settings.cbor", self.own_file(0o600, now.to_string(), settings));
-        let (files, extra) = (std::mem::take(&mut self.files), std::mem::take(&mut self.extra));
+        let files = std::mem::take(&mut self.files);
+        let extra = std::mem::take(&mut self.extra);
         for (name, folder) in [(CLUSTER, cluster), (EXTRA, extra), (FILES, files)] {
             root.insert(name, self.close(folder));
         }
@@ -142,7 +144,8 @@ impl Trees {
         while self.below.len() > depth
             && let Some(folder) = self.below.pop()
         {
-            let (name, node) = (folder.name.clone(), self.close(folder));
+            let name = folder.name.clone();
+            let node = self.close(folder);
             self.innermost().insert(&name, node);
         }
     }

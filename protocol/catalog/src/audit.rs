@@ -147,7 +147,8 @@ impl Catalog {
         let is_last = names.len() < WINDOW;
         let salt = self.rng.u64(..);
         let mut after = self.audit.pace.after().cloned();
-        let (mut ranges, mut spans) = (Vec::new(), Vec::new());
+        let mut ranges = Vec::new();
+        let mut spans = Vec::new();
         let mut pieces: Vec<&[Name]> = names.chunks(names.len().div_ceil(MAX_RANGES).max(1)).collect();
         if pieces.is_empty() {
             pieces.push(&[]); // The peer may have names where there are none here.
@@ -291,7 +292,8 @@ impl Catalog {
                     self.learn(step.storage, &version)?;
                     continue;
                 }
-                let (name, dot) = (version.name.clone(), version.dot);
+                let name = version.name.clone();
+                let dot = version.dot;
                 round.doubts.insert(dot, Doubt { name, lost: Some(version), held: 1, gone: 1 });
             }
         }
@@ -342,7 +344,8 @@ impl Catalog {
             return Ok(Response::Done);
         }
         let names = step.storage.names(audit.after.as_ref(), MOST_NAMES)?;
-        let (mut rest, mut differ) = (names.as_slice(), Vec::new());
+        let mut rest = names.as_slice();
+        let mut differ = Vec::new();
         for (index, range) in (0..).zip(&audit.ranges) {
             let within;
             (within, rest) = rest.split_at(count_up_to(rest, range.until.as_ref()));
@@ -360,7 +363,8 @@ impl Catalog {
         let (names, all) = names_of(&*step.storage, &(recall.after, recall.until), MOST_NAMES)?;
         let mut answer =
             RecallResponse { gone: self.testify(step, &recall.holds)?.gone, ..RecallResponse::default() };
-        let (mut room, mut last) = (RECALL_BYTES, None);
+        let mut room = RECALL_BYTES;
+        let mut last = None;
         for name in &names {
             let live = live(&*step.storage, name)?;
             let holds = live.iter().map(|version| version.dot).collect();

@@ -283,7 +283,8 @@ impl Catalog {
             let Some(mut op) = self.operations.remove(&id) else { continue };
             let homes = op.home_lists(step.electorate);
             if op.number != step.electorate.number || op.homes != homes {
-                let (stage, deadline) = (op.stage.restarted(), op.deadline);
+                let stage = op.stage.restarted();
+                let deadline = op.deadline;
                 self.enter(step, &mut op, stage, deadline);
             }
             self.advance(step, id, op, Progress::Moved)?;

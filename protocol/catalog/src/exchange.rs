@@ -328,7 +328,8 @@ impl Catalog {
     }
 
     fn end_exchange(&mut self, step: &Step<'_>, current: &Current, done: bool) {
-        let (ours, pace) = (self.knowledge.digest(), self.exchange_pace(step));
+        let ours = self.knowledge.digest();
+        let pace = self.exchange_pace(step);
         self.exchange.peers.ended(step.now, &current.peer, done, current.learnt, ours, pace);
         if done {
             self.events.push_back(Event::SeenChanged);

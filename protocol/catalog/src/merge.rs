@@ -183,7 +183,8 @@ impl Knowledge {
                 changes::add_end(storage, &dot, version)?;
             }
             if leaves_stub {
-                let (name, by) = (Some(version.name.clone()), Some(version.dot));
+                let name = Some(version.name.clone());
+                let by = Some(version.dot);
                 storage.put_stub(&Stub { dot, name, by })?;
             }
         }

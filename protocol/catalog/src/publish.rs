@@ -168,7 +168,8 @@ impl Catalog {
         let Some(context) = Context::new(dots) else {
             return Ok(None);
         };
-        let (name, moved) = (op.name.clone(), None);
+        let name = op.name.clone();
+        let moved = None;
         let mut first = match content {
             Some(_) => identity::inherited(&*step.storage, &superseded, op.source_file.as_deref())?,
             None => None,
@@ -258,10 +259,12 @@ impl Catalog {
         }
         if local {
             // A tombstone has no chunks to wait for.
-            let (acked, wanted) = (vec![self.config.node], op.wanted());
+            let acked = vec![self.config.node];
+            let wanted = op.wanted();
             self.complete(op, Outcome::Published { version: version.clone(), acked, wanted });
         }
-        let (verdicts, deadline) = (op.is_fenced().then_some(verdicts), op.end);
+        let verdicts = op.is_fenced().then_some(verdicts);
+        let deadline = op.end;
         self.enter(step, op, Stage::publishing(version, ended, verdicts), deadline);
         Ok(Progress::Moved)
     }
@@ -339,7 +342,8 @@ impl Catalog {
             op.stage = Stage::Publishing(publishing);
             return Ok(Progress::Waiting);
         }
-        let (acked, wanted) = (publishing.acks.nodes(), op.wanted());
+        let acked = publishing.acks.nodes();
+        let wanted = op.wanted();
         Ok(self.complete(op, Outcome::Published { version: publishing.version, acked, wanted }))
     }
 

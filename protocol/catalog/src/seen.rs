@@ -138,7 +138,8 @@ impl SeenSet {
         while let Some((start, end)) = self.runs.range(..=last.saturating_add(1)).next_back()
             && end.saturating_add(1) >= first
         {
-            let (start, end) = (*start, *end);
+            let start = *start;
+            let end = *end;
             self.runs.remove(&start);
             (first, last) = (first.min(start), last.max(end));
         }

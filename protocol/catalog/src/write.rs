@@ -101,8 +101,8 @@ impl Catalog {
             }
             Command::End { dots, fate, created_at, by } => {
                 let dot = self.next_dot(step.storage)?;
-                let (name, goal) =
-                    (changes::ending_name(&dot), Goal::Write { content: None, created_at, by });
+                let name = changes::ending_name(&dot);
+                let goal = Goal::Write { content: None, created_at, by };
                 let op = Operation::new(Some(id), name, goal, Precondition::None, Durability::Quorum);
                 self.write_note(step, op, dot, Note::Ends(dots, fate))
             }
@@ -113,7 +113,8 @@ impl Catalog {
                 Ok(())
             }
             Command::Read { name, least } => {
-                let (goal, precondition) = (Goal::Read { least }, Precondition::None);
+                let goal = Goal::Read { least };
+                let precondition = Precondition::None;
                 let mut op = Operation::new(Some(id), name, goal, precondition, Durability::Quorum);
                 let deadline = step.now + READ_TIMEOUT;
                 self.enter(step, &mut op, Stage::READING, Some(deadline));

@@ -362,7 +362,8 @@ impl Retrieval {
 
 /// Where the pieces of a chunk in this form probably are. Shard i is on the i-th owner.
 fn guess(cluster: &Cluster<'_>, wanted: &ReadTarget, form: Redundancy) -> Vec<Holder> {
-    let (ring, key) = (cluster.view.ring(), wanted.chunk.key());
+    let ring = cluster.view.ring();
+    let key = wanted.chunk.key();
     let Some(scheme) = form.scheme() else {
         let peers = ring.owners(key, cluster.copies()).into_iter().filter(|node| *node != cluster.me);
         return peers.chain((!wanted.is_background).then_some(cluster.me)).map(|node| (node, None)).collect();

@@ -169,7 +169,8 @@ impl ChunkWrite {
 
     pub fn poll(&mut self, cluster: &Cluster<'_>) -> Step {
         self.sample_links(cluster);
-        let (now, requests) = (cluster.now, self.requests(cluster));
+        let now = cluster.now;
+        let requests = self.requests(cluster);
         if !requests.is_empty() {
             return Step::Send(requests);
         }
@@ -289,7 +290,8 @@ impl ChunkWrite {
     }
 
     fn result(&self, outcome: quorum::Outcome) -> Result<PlacedChunk, Failure> {
-        let (progressed, needs_review) = (self.progressed, self.has_begun_stripe);
+        let progressed = self.progressed;
+        let needs_review = self.has_begun_stripe;
         match outcome {
             quorum::Outcome::Done { acked, owed } => {
                 Ok(PlacedChunk { progressed, needs_review, ..PlacedChunk::copies(self.chunk, acked, owed) })

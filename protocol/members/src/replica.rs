@@ -329,7 +329,8 @@ impl Replica {
             self.outputs.extend(self.batches.add(now, transmit));
         }
         while let Some((to, id, request)) = self.council.poll_transmit() {
-            let (id, request) = (CallId::Council(id), Request::Council(request));
+            let id = CallId::Council(id);
+            let request = Request::Council(request);
             self.outputs.push_back(Output::Request { to, id, request, deadline: COUNCIL_DEADLINE });
         }
         Ok(())

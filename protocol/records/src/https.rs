@@ -338,7 +338,8 @@ impl Renewal {
 
     /// A reason for health. For a certificate of 90 days it appears 29 days before the expiry.
     pub fn warning(&self, issued: Option<&IssuedCertificate>, now: UnixMillis) -> Option<String> {
-        let (name, problem) = (&self.site.name, self.last_problem(now));
+        let name = &self.site.name;
+        let problem = self.last_problem(now);
         let state = match self.matching(issued) {
             _ if !self.is_enabled => return None,
             None if problem.is_some() => format!("there is no certificate for {name}"),

@@ -205,7 +205,8 @@ pub fn abort(id: UploadId) -> Procedure<()> {
 /// ended, however late they surface.
 pub fn clean_up(id: UploadId, is_expired: bool) -> Procedure<Vec<Name>> {
     Procedure::new(async move |calls| {
-        let (parts, upload) = (parts(&calls, id).await?, get::<UploadRecord>(&calls, &id).await?);
+        let parts = parts(&calls, id).await?;
+        let upload = get::<UploadRecord>(&calls, &id).await?;
         let markers = calls.perform(Call::Read(id.marker())).await?.into_versions();
         if let Some(marker) = head(&markers)
             && !(is_expired && delete_if_unchanged::<OpenUpload>(&calls, &id, marker.dot).await?)
@@ -235,7 +236,8 @@ pub fn clean_up(id: UploadId, is_expired: bool) -> Procedure<Vec<Name>> {
 
 /// The parts of an upload in the local catalog.
 async fn parts(calls: &Calls, id: UploadId) -> Result<Vec<Name>, Stop> {
-    let (mut parts, mut after) = (Vec::new(), Some(id.name().to_string()));
+    let mut parts = Vec::new();
+    let mut after = Some(id.name().to_string());
     while after.is_some() {
         let list = Call::List { prefix: id.name().to_string(), after, limit: MAX_PARTS as usize };
         let (heads, next) = calls.perform(list).await?.into_page();

@@ -36,7 +36,8 @@ pub(crate) async fn get_all<R: Record>(calls: &Calls, key: &R::Key) -> Result<Ve
 
 /// The records in the local catalog whose keys begin with `key_prefix`.
 pub(crate) async fn scan<R: Record>(calls: &Calls, key_prefix: &str) -> Result<Scan<R>, Stop> {
-    let (mut scan, mut after) = (Scan::default(), None);
+    let mut scan = Scan::default();
+    let mut after = None;
     loop {
         after = scan_page(calls, &mut scan, key_prefix, after, PAGE).await?;
         if after.is_none() {
@@ -68,7 +69,8 @@ pub(crate) async fn scan_page<R: Record>(
 /// Deletes a record if `version` is still its head, and returns whether it did. Of several callers with one version, at most
 /// one gets `true`.
 pub async fn delete_if_unchanged<R: Record>(calls: &Calls, key: &R::Key, version: Dot) -> Result<bool, Stop> {
-    let (name, precondition) = (record::name_of::<R>(key)?, Precondition::Head(version));
+    let name = record::name_of::<R>(key)?;
+    let precondition = Precondition::Head(version);
     Ok(calls.conditionally(Call::Delete { name, version: None, precondition }).await?.is_some())
 }
 
@@ -87,7 +89,8 @@ pub async fn update<R: Record>(
     key: &R::Key,
     mut change: impl FnMut(Option<R>) -> Result<Option<R>, Failure>,
 ) -> Result<(), Stop> {
-    let (name, deadline) = (record::name_of::<R>(key)?, calls.now() + RETRY_FOR);
+    let name = record::name_of::<R>(key)?;
+    let deadline = calls.now() + RETRY_FOR;
     let left_before = calls.left();
     loop {
         let current = get::<R>(calls, key).await?;

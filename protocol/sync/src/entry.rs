@@ -688,7 +688,9 @@ impl Entry {
     }
 
     fn mode_step(&self) -> Option<Step> {
-        let (local, remote, base) = (self.local.as_ref()?, self.remote.as_ref()?, self.base.as_ref()?);
+        let local = self.local.as_ref()?;
+        let remote = self.remote.as_ref()?;
+        let base = self.base.as_ref()?;
         if remote.mode != base.remote_mode && remote.mode.is_some() {
             return Some(Step::SetMode);
         }

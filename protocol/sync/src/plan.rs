@@ -516,6 +516,7 @@ impl NeededNames {
 }
 
 const fn is_mass_deletion(planned: u64, recent: u64, files: u64) -> bool {
-    let (deleted, before) = (planned + recent, files + recent);
+    let deleted = planned + recent;
+    let before = files + recent;
     planned > 0 && (deleted > MANY || deleted >= SEVERAL && 2 * deleted >= before)
 }

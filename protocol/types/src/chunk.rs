@@ -197,7 +197,8 @@ impl fmt::Display for ChunkId {
         cid[4..36].copy_from_slice(&self.digest);
         let mut text = [b'b'; 59];
         for (index, digit) in text[1..].iter_mut().enumerate() {
-            let (byte, bit) = (index * 5 / 8, index * 5 % 8);
+            let byte = index * 5 / 8;
+            let bit = index * 5 % 8;
             let pair = u16::from_be_bytes([cid[byte], cid[byte + 1]]);
             *digit = DIGITS[usize::from(pair >> (11 - bit) & 31)];
         }

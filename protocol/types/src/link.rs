@@ -222,7 +222,8 @@ impl Link {
 
     /// Reserves `bytes` of the window if they fit. A chunk larger than the window is admitted when the window is empty.
     pub fn try_admit(&mut self, direction: Direction, bytes: u64) -> bool {
-        let (window, half) = (self.window(direction), self.half_mut(direction));
+        let window = self.window(direction);
+        let half = self.half_mut(direction);
         let fits = half.admitted == 0 || half.admitted + bytes <= window;
         if fits {
             half.admitted += bytes;
@@ -260,7 +261,8 @@ impl Link {
     /// Whether to ask `next` too for a chunk that was asked of this peer. A replica that is merely slow is not duplicated:
     /// only one that is silent, far behind its own pace, or much slower than `next`.
     pub fn should_hedge(&self, now: Instant, read: &Read, next: &Self) -> bool {
-        let (half, waited) = (self.half(Direction::Receive), now.since(read.asked));
+        let half = self.half(Direction::Receive);
+        let waited = now.since(read.asked);
         let first_byte = HEDGE_AFTER + self.round_trip.unwrap_or_default() * 4;
         let is_silent = match half.moved.filter(|moved| *moved > read.asked) {
             Some(moved) => now.since(moved) >= HEDGE_PAUSED_AFTER.max(first_byte),

@@ -256,7 +256,8 @@ impl Node {
             children.push((id, link.number(3)?));
         }
         let mut data = Reader(outer.field(1)?);
-        let (kind, filesize) = (data.number(1)?, data.number(3)?);
+        let kind = data.number(1)?;
+        let filesize = data.number(3)?;
         let mut links = Vec::with_capacity(children.len());
         for (id, tsize) in children {
             links.push(Link { id, size: data.number(4)?, tsize });

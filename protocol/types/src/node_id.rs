@@ -29,7 +29,8 @@ impl Ord for NodeId {
     /// Compares as text. Ordered maps call this often and most ids are short, so the first eight bytes are a fast path.
     fn cmp(&self, other: &Self) -> Ordering {
         let head = |id: &Self| id.bytes.first_chunk().map_or(0, |head| u64::from_be_bytes(*head));
-        let (one, two) = (head(self), head(other));
+        let one = head(self);
+        let two = head(other);
         let is_short = one.to_be_bytes()[7] == 0;
         if one != two || is_short { one.cmp(&two) } else { self.bytes.cmp(&other.bytes) }
     }

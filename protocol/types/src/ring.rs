@@ -163,7 +163,8 @@ impl Ring {
     /// The `n` nodes that hold the shards of `key`; fewer if the ring has fewer. They are spread over the zones as evenly
     /// as the zones' sizes allow: no zone gets a further one while another that has room has fewer.
     pub fn spread(&self, key: u64, n: usize) -> Vec<NodeId> {
-        let (inner, n) = (&*self.inner, n.min(self.len()));
+        let inner = &*self.inner;
+        let n = n.min(self.len());
         if inner.zones >= n {
             return self.owners(key, n);
         }

@@ -90,7 +90,8 @@ impl Scheme {
         let payload = self.payload_bytes(size);
         self.shards().take(self.data()).filter_map(move |shard| {
             let first = shard.index() as u64 * payload;
-            let (start, end) = (part.start.max(first), part.end.min(first + payload));
+            let start = part.start.max(first);
+            let end = part.end.min(first + payload);
             (start < end).then(|| (shard, start - first..end - first))
         })
     }

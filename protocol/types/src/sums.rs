@@ -112,7 +112,9 @@ impl PartSizes {
 
     /// Parses what `Display` writes, if it adds up to `file_size`.
     fn parse(text: &str, file_size: u64) -> Option<Self> {
-        let (mut runs, mut bytes, mut parts) = (Vec::new(), 0_u64, 0_u32);
+        let mut runs = Vec::new();
+        let mut bytes = 0_u64;
+        let mut parts = 0_u32;
         for run in text.split(',') {
             let (size, count) = run.split_once('*').unwrap_or((run, "1"));
             let (size, count): (u64, u32) = (size.parse().ok()?, count.parse().ok()?);

@@ -29,7 +29,9 @@ impl Store {
     /// Deletes a file with its conflicts, or a folder's marker, and returns whether it existed. `known` saves a lookup.
     pub async fn delete(&self, name: &Name, known: Option<Entry>) -> Result<bool> {
         let deleting = self.own_changes.begin(ChangeKind::Delete, name);
-        let (mut head, mut retry, mut races) = (known, Retry::default(), 0);
+        let mut head = known;
+        let mut retry = Retry::default();
+        let mut races = 0;
         if head.is_none() {
             head = self.entry(name).await?;
         }
@@ -70,7 +72,9 @@ impl Store {
     pub async fn rename(&self, from: &Name, to: &Name, replace: bool) -> Result<Entry> {
         let leaving = self.own_changes.begin(ChangeKind::Delete, from);
         let arriving = self.own_changes.begin(ChangeKind::Write, to);
-        let (mut retry, mut races, mut tried) = (Retry::default(), 0, None::<Entry>);
+        let mut retry = Retry::default();
+        let mut races = 0;
+        let mut tried = None::<Entry>;
         let arrived = loop {
             let (here, there) = tokio::try_join!(self.entry(from), self.entry(to))?;
             if let Some(tried) = tried.filter(|_| retry.may_have_applied)
@@ -117,7 +121,8 @@ impl Store {
     /// # Errors
     /// `EBUSY` if a file has conflicts, and `ENAMETOOLONG` if a new name would be too long.
     pub async fn check_movable(&self, from: &Name, to: &Name) -> Result<(), Errno> {
-        let (longest, mut after) = (MAX_NAME_BYTES + from.as_str().len() - to.as_str().len(), None);
+        let longest = MAX_NAME_BYTES + from.as_str().len() - to.as_str().len();
+        let mut after = None;
         loop {
             let page = self.page(from.as_str(), None, after.as_deref(), PAGE_NAMES).await.map_err(errno)?;
             if page.files.iter().any(|entry| entry.conflicts > 0) {

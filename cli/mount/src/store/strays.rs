@@ -52,7 +52,8 @@ impl Strays {
         if attempts.is_empty() {
             return;
         }
-        let (mut all, now) = (self.all.lock(), SystemTime::now());
+        let mut all = self.all.lock();
+        let now = SystemTime::now();
         remember(
             &mut all,
             Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended },
@@ -65,7 +66,8 @@ impl Strays {
     pub fn end(&self, name: &Name) {
         let is_meant =
             |other: &Name| other == name || name.is_folder() && other.as_str().starts_with(name.as_str());
-        let (mut all, mut changed) = (self.all.lock(), false);
+        let mut all = self.all.lock();
+        let mut changed = false;
         for stray in all.iter_mut().filter(|stray| !stray.is_ended && is_meant(&stray.name)) {
             (stray.is_ended, changed) = (true, true);
         }

@@ -30,7 +30,8 @@ impl Client {
     /// # Errors
     /// As [`Client::new`].
     pub fn with_watchdog(&self) -> Result<Self> {
-        let (nodes, as_of) = (self.nodes.clone(), self.as_of.clone());
+        let nodes = self.nodes.clone();
+        let as_of = self.as_of.clone();
         Ok(Self {
             has_watchdog: true,
             roaming: self.roaming.clone(),

@@ -43,7 +43,8 @@ pub fn describe(backup: &BackupInfo) -> String {
         lines.push(format!("{packs}: a run sends again what the cluster still has"));
     }
     for attempt in &backup.attempts {
-        let (task, at) = (word(&attempt.task), attempt.ended_at.to_seconds_string());
+        let task = word(&attempt.task);
+        let at = attempt.ended_at.to_seconds_string();
         lines.extend(attempt.error.as_ref().map(|error| format!("the last {task} failed at {at}: {error}")));
     }
     lines.extend(
@@ -81,7 +82,8 @@ pub fn activity(running: &BackupProgress) -> String {
 }
 
 fn last_run(last: &BackupSnapshot) -> Vec<String> {
-    let (time, files) = (last.time.to_seconds_string(), count(last.files, "file"));
+    let time = last.time.to_seconds_string();
+    let files = count(last.files, "file");
     let [bytes, read, added] = [last.bytes, last.read_bytes, last.added_bytes].map(size);
     let mut lines =
         vec![format!("snapshot {} of {time}: {files}, {bytes}; {read} read, {added} added", last.id)];

@@ -84,7 +84,8 @@ fn unanswered_seeds(survey: &Survey) -> Option<Finding> {
 fn ports(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::from_iter(unanswered_seeds(survey));
     for Member { info, closed_ports, answer, .. } in running(survey) {
-        let (id, addr) = (info.id, &info.addr);
+        let id = info.id;
+        let addr = &info.addr;
         for (setting, port) in closed_ports {
             let problem =
                 format!("{setting} of {id} ({addr}, TCP {port}) cannot be reached from this machine");
@@ -119,7 +120,9 @@ fn local_name(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
 }
 
 fn peers(survey: &Survey) -> Vec<Finding> {
-    let (mut findings, mut tcp, mut udp) = (Vec::new(), Vec::new(), Vec::new());
+    let mut findings = Vec::new();
+    let mut tcp = Vec::new();
+    let mut udp = Vec::new();
     let is_silent = |member: &Member| {
         matches!(member.answer, Answer::None(_))
             && !running(survey).any(|other| other.info.id == member.info.id)
@@ -131,7 +134,8 @@ fn peers(survey: &Survey) -> Vec<Finding> {
     let mut members: Vec<&Member> = survey.members.iter().collect();
     members.sort_by_key(|member| !silent_relays.contains(&member.info.id));
     for member in members {
-        let (info, id) = (&member.info, member.info.id);
+        let info = &member.info;
+        let id = member.info.id;
         if is_silent(member) {
             let fix = revival(info, &silent_relays);
             findings.push(finding(Severity::Problem, &[id], format!("{id} does not answer"), fix));
@@ -177,7 +181,9 @@ fn revival(member: &MemberInfo, silent_relays: &[NodeId]) -> String {
             member.id
         )
     } else if member.relays.is_empty() {
-        let (udp, tcp, addr) = (member.gossip_port, member.transfer_port, &member.addr);
+        let udp = member.gossip_port;
+        let tcp = member.transfer_port;
+        let addr = &member.addr;
         format!("{start}; if it is running, open UDP {udp} and TCP {tcp} on {addr}")
     } else {
         format!("{start}; if it is running, check its connection to {}", list(&member.relays))

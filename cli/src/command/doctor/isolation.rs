@@ -11,7 +11,8 @@ use super::survey::{Member, Reach, Survey, is_public};
 pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
     let (own, others): (Vec<&Member>, Vec<&Member>) =
         survey.members.iter().partition(|member| member.info.id == survey.asked);
-    let (me, id) = (&own.first()?.info, survey.asked);
+    let me = &own.first()?.info;
+    let id = survey.asked;
     let answers = |member: &&Member| {
         survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
     };
@@ -89,7 +90,8 @@ fn own_ports(me: &MemberInfo, machine: Option<&Machine>) -> String {
 
 /// Why a member with a public address does not answer.
 fn unreachable_hub(Member { info, reach, .. }: &Member) -> Option<Finding> {
-    let (id, host) = (info.id, host(info));
+    let id = info.id;
+    let host = host(info);
     let (problem, fix) = match (*reach)? {
         Reach::NoAddress => (
             format!("{host}, the name of {id}, does not resolve here"),

@@ -101,7 +101,8 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(client: &'a Client, output: &'a Output, request: RestoreRequest) -> Self {
-        let (bar, counts) = (output.counter("names"), RestoreCounts::default());
+        let bar = output.counter("names");
+        let counts = RestoreCounts::default();
         Self { client, output, bar, request, started_at: None, progressed_at: Instant::now(), counts }
     }
 

@@ -114,7 +114,8 @@ pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
         std::fs::read(&path).map(|bytes| typed::decode(&bytes)).with_context(|| format!("read {path}"))
     };
     let tokens = settings.get("API_TOKEN").or(settings.get("API_TOKEN_FILE").map(in_file).transpose()?);
-    let (token, gateway) = (tokens.as_deref().and_then(login::clean_token), gateway(settings)?);
+    let token = tokens.as_deref().and_then(login::clean_token);
+    let gateway = gateway(settings)?;
     if settings.get("TLS_CERT_FILE").is_none() {
         return Ok(Login { url: format!("http://{gateway}"), token, ..Login::default() });
     }
@@ -186,7 +187,8 @@ fn log_in_behind_sudo(output: &Output, login: &Login) {
 
 /// Waits until the node is a full member; returns the cluster and the node's own entry.
 async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Result<(Cluster, MemberInfo)> {
-    let (mut last, mut since) = (None, Instant::now());
+    let mut last = None;
+    let mut since = Instant::now();
     let mut is_announced = false;
     loop {
         let asked = futures::try_join!(client.call(GetStatus).send(), client.call(GetCluster).send());
@@ -282,7 +284,8 @@ fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberI
     }
     if settings.get("SEEDS").is_none() || settings.get("ADVERTISE_ADDR").is_some() {
         let host = me.host.as_ref().unwrap_or(&me.addr);
-        let (tcp, udp) = (me.transfer_port, me.gossip_port);
+        let tcp = me.transfer_port;
+        let udp = me.gossip_port;
         lines.push(format!("  machines  connect to {host}, on TCP port {tcp} and UDP port {udp}"));
     }
     if report.local_url.is_some() {

@@ -62,7 +62,8 @@ struct Report {
 /// Removes the node. Without `--force` it must have left its cluster, so that its data is on other members.
 pub async fn run(output: &Output, Reset { force, scope }: Reset) -> Result<()> {
     let (service, settings) = existing(scope)?;
-    let (data_dir, had_left) = (service.data_dir(&settings), service.has_left(&settings));
+    let data_dir = service.data_dir(&settings);
+    let had_left = service.has_left(&settings);
     let (disks, absent): (Vec<_>, Vec<_>) =
         chunk_dirs(&settings)?.into_iter().partition(|folder| folder.join(DISK_MARKER).exists());
     if !force {
@@ -166,7 +167,8 @@ fn is_node_file(name: &str) -> bool {
 
 /// The saved login, if it holds the cluster's API token.
 fn own_login(settings: &Settings) -> Option<PathBuf> {
-    let (path, token) = (login::path().ok()?, local_login(settings, LoginOptions::default()).ok()?.token?);
+    let path = login::path().ok()?;
+    let token = local_login(settings, LoginOptions::default()).ok()?.token?;
     (Login::load(&path).ok()??.token == Some(token)).then_some(path)
 }
 

@@ -300,6 +300,7 @@ fn remote(path: &str, file: &FileEntry) -> Remote {
         Kind::Link(target) => Content::Link(target),
         _ => Content::File { cid: file.cid, size: file.size },
     };
-    let (mtime, version) = (mtime.map(|time| time.to_string()), version.unwrap_or_default());
+    let mtime = mtime.map(|time| time.to_string());
+    let version = version.unwrap_or_default();
     Remote { content, mode, mtime, version, has_conflicts: file.conflicts > 0 }
 }

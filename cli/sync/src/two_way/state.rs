@@ -183,8 +183,8 @@ impl State {
             Some(Content::File { cid, size }) => (Some(cid.to_string()), *size > SMALL_BYTES as u64),
             _ => (None, false),
         };
-        let (stamp, has_base) =
-            (entry.local.as_ref().map(|local| &local.stamp), entry.base_version().is_some());
+        let stamp = entry.local.as_ref().map(|local| &local.stamp);
+        let has_base = entry.base_version().is_some();
         self.execute(
             "REPLACE INTO entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![

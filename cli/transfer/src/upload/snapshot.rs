@@ -109,7 +109,8 @@ fn is_recent(metadata: &Metadata) -> bool {
 /// The file cannot be read, or the result is no longer wanted.
 pub fn checksum(path: &Path, length: u64, is_wanted: impl Fn() -> bool) -> io::Result<u64> {
     let mut file = File::open(path)?.take(length);
-    let (mut block, mut sum) = (Vec::with_capacity(length.min(BLOCK) as usize), 0);
+    let mut block = Vec::with_capacity(length.min(BLOCK) as usize);
+    let mut sum = 0;
     while file.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
         if !is_wanted() {
             return Err(io::ErrorKind::Interrupted.into());

@@ -20,7 +20,8 @@ pub fn parse(text: &str, home: Option<&Path>, data_dir: &Path) -> Result<Vec<Pat
     }
     let mut taken = vec![("the data directory".to_owned(), resolved(data_dir))];
     for folder in &listed {
-        let (name, real) = (quoted(&folder.to_string_lossy()), resolved(folder));
+        let name = quoted(&folder.to_string_lossy());
+        let real = resolved(folder);
         for (other, place) in &taken {
             let relation = match (real.starts_with(place), place.starts_with(&real)) {
                 (true, true) if *other == name => return Err(format!("{name} is listed twice")),

@@ -14,7 +14,8 @@ const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// A whole number within bounds.
 pub fn number(text: &str, bounds: RangeInclusive<u64>) -> Result<u64, String> {
-    let (low, high) = (bounds.start(), bounds.end());
+    let low = bounds.start();
+    let high = bounds.end();
     let plain = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     match text.parse::<u64>() {
         Ok(n) if plain && bounds.contains(&n) => Ok(n),
@@ -42,7 +43,8 @@ pub fn duration(text: &str, unit: Duration, bounds: RangeInclusive<u64>) -> Resu
     let Ok(duration) = typed::duration(text) else {
         return number(text, bounds).map_err(|error| format!("{error}, or a duration such as 90s or 12h"));
     };
-    let (low, high) = (bounds.start(), bounds.end());
+    let low = bounds.start();
+    let high = bounds.end();
     let units = u64::try_from(duration.as_nanos() / unit.as_nanos()).ok();
     let units =
         units.filter(|units| bounds.contains(units) && duration.as_nanos().is_multiple_of(unit.as_nanos()));

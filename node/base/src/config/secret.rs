@@ -59,7 +59,8 @@ impl ApiTokens {
     /// # Errors
     /// Says what is wrong without repeating a token.
     pub fn parse<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
-        let (mut digests, mut texts) = (Vec::new(), Vec::new());
+        let mut digests = Vec::new();
+        let mut texts = Vec::new();
         for token in tokens {
             if !(16..=256).contains(&token.len()) || !token.bytes().all(|b| b.is_ascii_graphic()) {
                 return Err("a token must be 16 to 256 visible ASCII characters".to_owned());

@@ -54,7 +54,8 @@ pub fn restrict() -> anyhow::Result<()> {
         rules.extend(older.map(|call| (call, Vec::new())));
         rules.insert(SYS_open, opening(1)?);
     }
-    let (refuse, architecture) = (SeccompAction::Errno(ENOSYS as u32), std::env::consts::ARCH.try_into()?);
+    let refuse = SeccompAction::Errno(ENOSYS as u32);
+    let architecture = std::env::consts::ARCH.try_into()?;
     let filter: BpfProgram =
         SeccompFilter::new(rules, refuse, SeccompAction::Allow, architecture)?.try_into()?;
     seccompiler::apply_filter(&filter).context("install a seccomp filter")

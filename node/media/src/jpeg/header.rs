@@ -15,8 +15,8 @@ pub fn orientation(jpeg: &[u8]) -> Option<Orientation> {
         .find(|segment| segment[1] == 0xe1 && segment[4..].starts_with(b"Exif\0"))?
         .get(10..)?;
     let number = |at: usize, width: usize| {
-        let (bytes, append) =
-            (tiff.get(at..)?.get(..width)?.iter(), |sum, byte: &u8| sum << 8 | usize::from(*byte));
+        let bytes = tiff.get(at..)?.get(..width)?.iter();
+        let append = |sum, byte: &u8| sum << 8 | usize::from(*byte);
         Some(if tiff.starts_with(b"II") { bytes.rfold(0, append) } else { bytes.fold(0, append) })
     };
     let find = |directory: usize, tag: usize| {

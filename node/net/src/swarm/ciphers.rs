@@ -39,7 +39,8 @@ impl AesSupport {
 
     /// The cipher suites, the fastest first.
     pub(super) fn suites(self) -> Vec<SupportedCipherSuite> {
-        let (aes, chacha) = (aws_lc::TLS13_AES_128_GCM_SHA256, aws_lc::TLS13_CHACHA20_POLY1305_SHA256);
+        let aes = aws_lc::TLS13_AES_128_GCM_SHA256;
+        let chacha = aws_lc::TLS13_CHACHA20_POLY1305_SHA256;
         match self {
             Self::Absent => vec![chacha, aes],
             Self::Present => vec![aes, chacha],

@@ -265,7 +265,9 @@ pub(super) struct Offer {
 
 impl Offer {
     pub(super) fn new(chunk: &SlicedChunk, dots: &[Dot], how: How) -> Self {
-        let (id, size, dots) = (chunk.id(), chunk.size() as u64, dots.to_vec());
+        let id = chunk.id();
+        let size = chunk.size() as u64;
+        let dots = dots.to_vec();
         Self {
             id,
             size,

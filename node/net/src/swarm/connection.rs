@@ -96,7 +96,8 @@ impl Members {
         self.by_node.clear();
         self.suspects.clear();
         for member in view.members().filter(|m| m.state.is_reachable() && m.id != self.node) {
-            let (id, key) = (peer_id(&member.metadata.key), member.metadata.key);
+            let id = peer_id(&member.metadata.key);
+            let key = member.metadata.key;
             let relays = view.relays_of(member).filter(|relay| relay.id != self.node);
             let target = Target {
                 peer: Peer { node: member.id, key },

@@ -278,7 +278,8 @@ impl Driver {
         let me = *self.swarm.local_peer_id();
         let members = &mut self.swarm.behaviour_mut().members;
         members.maintain(now, me);
-        let (has_unreached, neighbours) = (members.has_unreached(now), members.neighbours().clone());
+        let has_unreached = members.has_unreached(now);
+        let neighbours = members.neighbours().clone();
         self.relays.maintain(now, has_unreached, &neighbours, &mut self.swarm);
         self.server.counters.paths.set_relays(self.relays.reserved());
     }

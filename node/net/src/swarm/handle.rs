@@ -105,7 +105,8 @@ impl Handle {
         keys: ClusterKeys,
         driver: JoinHandle<()>,
     ) -> Self {
-        let (turns, lines) = (Mutex::default(), Mutex::default());
+        let turns = Mutex::default();
+        let lines = Mutex::default();
         // How it ended: there is nobody left to tell.
         let driver = driver.map(drop).boxed().shared();
         let inner = Inner {
@@ -158,14 +159,16 @@ impl Handle {
         }
         if body.len() <= LINE_BYTES {
             let asking = async {
-                let (_turn, asked) = (turn(self.turns(to).calls).await, Instant::now());
+                let _turn = turn(self.turns(to).calls).await;
+                let asked = Instant::now();
                 let answer = self.on_line(to, LineKind::Shared, Question::call(service, body)).await?;
                 self.links().to(to).record(|link, now| link.handle_answer(now, asked.elapsed()));
                 Ok(answer)
             };
             return tokio::time::timeout(deadline, asking).await.unwrap_or(Err(PeerError::TimedOut));
         }
-        let (body, limits) = (&body[..], &self.inner.limits);
+        let body = &body[..];
+        let limits = &self.inner.limits;
         let calling = async {
             let _turn = turn(self.turns(to).calls).await;
             let _busy = self.inner.counters.in_flight.clone();
@@ -203,7 +206,8 @@ impl Handle {
         how: How,
     ) -> Result<bool, PeerError> {
         let hop = &self.hop(to);
-        let (bytes, background) = (chunk.size() as u64, how.pace.is_some());
+        let bytes = chunk.size() as u64;
+        let background = how.pace.is_some();
         // A line has no pace, and says nothing of lost references.
         let by_line = bytes <= LINE_BYTES as u64 && !background && !how.recovered;
         let mut sent = false;
@@ -420,7 +424,8 @@ impl Handle {
         background: bool,
         run: impl Fn(Stream) -> F,
     ) -> Result<T, PeerError> {
-        let (turns, link) = (self.turns(to), self.links().to(to));
+        let turns = self.turns(to);
+        let link = self.links().to(to);
         let _turn = tokio::select! {
             biased;
             turn = turn(if background { turns.background } else { turns.chunks }) => turn,
@@ -469,7 +474,8 @@ impl Handle {
         chunk: &SlicedChunk,
         dots: &[Dot],
     ) -> Result<(), PeerError> {
-        let (turns, bytes) = (self.turns(to), chunk.size());
+        let turns = self.turns(to);
+        let bytes = chunk.size();
         let pushing = async {
             let _turn = turn(turns.small_chunks).await;
             let room = turns.shared_line.try_acquire_many(bytes as u32);

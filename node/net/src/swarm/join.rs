@@ -74,7 +74,8 @@ impl JoinListener {
 
 async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Request, Option<Offer>)> {
     let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
-    let (mut length, mut buffer) = ([0; 2], [0; MAX_REQUEST_BYTES]);
+    let mut length = [0; 2];
+    let mut buffer = [0; MAX_REQUEST_BYTES];
     stream.read_exact(&mut length).await?;
     let body = buffer
         .get_mut(..u16::from_be_bytes(length).into())

@@ -245,9 +245,11 @@ pub(super) async fn serve(
             let Some(Frame { id, kind, body }) = frame? else { return Ok(()) };
             let turn = turns.clone().acquire_owned().await.expect("never closed");
             let share = server.share(body.len()).await;
-            let (server, answers) = (server.clone(), answers.clone());
+            let server = server.clone();
+            let answers = answers.clone();
             server.tasks.clone().spawn(async move {
-                let (_turn, _busy) = (turn, server.counters.serving.clone());
+                let _turn = turn;
+                let _busy = server.counters.serving.clone();
                 let result = match share {
                     Ok(_share) => answer(kind, body, from, &server).await,
                     Err(busy) => Err(busy),
@@ -383,7 +385,8 @@ impl Frames {
             return Ok(None);
         }
         self.buffer.advance(4);
-        let (id, kind) = (self.buffer.get_u64(), self.buffer.get_u8());
+        let id = self.buffer.get_u64();
+        let kind = self.buffer.get_u8();
         // A copy: a part of the buffer would keep all of it.
         let body = Bytes::copy_from_slice(&self.buffer[..size - HEAD_BYTES]);
         self.buffer.advance(size - HEAD_BYTES);

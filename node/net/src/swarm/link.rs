@@ -122,8 +122,8 @@ impl Link {
             ConnectedPoint::Dialer { .. } => ConnectionOrigin::Dialed,
         };
         let spare = direct.is_none() && opened == ConnectionOrigin::Dialed && !self.connections.is_empty();
-        let (remote, close_at) =
-            (direct.map_or(Remote::Relayed, Remote::Direct), spare.then(|| now + PUNCHING));
+        let remote = direct.map_or(Remote::Relayed, Remote::Direct);
+        let close_at = spare.then(|| now + PUNCHING);
         let new =
             OpenConnection { id, load: Arc::new(()), remote, opened, since: now, seen_at: None, close_at };
         let dead = self.take(|old| opened == ConnectionOrigin::Accepted && old.is_outdated_by(&new));

@@ -54,7 +54,8 @@ impl SharedUplink {
 
 impl Default for Links {
     fn default() -> Self {
-        let (origin, pacer) = (tokio::time::Instant::now(), Throttle::new(0));
+        let origin = tokio::time::Instant::now();
+        let pacer = Throttle::new(0);
         Self {
             peers: Mutex::default(),
             forwarding: Mutex::default(),
@@ -89,7 +90,8 @@ impl Links {
 
     /// The peers that are regularly late with their copies.
     pub fn lagging(&self) -> BTreeSet<NodeId> {
-        let (now, peers) = (self.now(), self.peers.lock());
+        let now = self.now();
+        let peers = self.peers.lock();
         peers.iter().filter(|(_, link)| link.measured().is_lagging(now)).map(|(peer, _)| *peer).collect()
     }
 
@@ -120,7 +122,8 @@ impl Links {
     /// The same for an upload, but fewer than `usual` on slow links: what the node has taken and not yet placed is time that
     /// the client waits for its answer. A chunk that is forwarded stays in flight for two hops.
     pub fn upload_depth(&self, chunk_bytes: u64, usual: usize) -> usize {
-        let (links, chunk_bytes) = (self.in_use(Direction::Send), chunk_bytes.clamp(1, MIN_WINDOW));
+        let links = self.in_use(Direction::Send);
+        let chunk_bytes = chunk_bytes.clamp(1, MIN_WINDOW);
         let may_forward = links.iter().filter(|link| link.is_distant()).count() > 1;
         let hops = if may_forward && self.forwarding().is_working(self.now()) { 2 } else { 1 };
         let depth = |link: &link::Link| {

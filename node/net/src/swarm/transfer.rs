@@ -498,7 +498,8 @@ async fn give(
     let Some((reply, pieces)) = server.ask(look_up(id, part, server)).await? else {
         return Ok(Some(Reply::Missing));
     };
-    let (hop, size) = (Hop::of(from, server), pieces.iter().map(Bytes::len).sum::<usize>());
+    let hop = Hop::of(from, server);
+    let size = pieces.iter().map(Bytes::len).sum::<usize>();
     within(limits.stall, write_message(io, &reply)).await?;
     let flow = hop.link.flow(Direction::Send, size as u64);
     // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.

@@ -28,7 +28,8 @@ impl Chunks {
         let ids: Vec<ChunkId> = owed.iter().map(|row| row.chunk).collect();
         let as_owed = |at: usize, entry| Entry { dots: owed[at].dots.clone(), recovered: false, ..entry };
         let sent = self.send_small(&ids, target, Pace::Full, as_owed).await;
-        let (mut taken, mut rest) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut rest = Vec::new();
         for (row, sent) in owed.into_iter().zip(sent) {
             if matches!(sent, Some(SendOutcome::Stored(_))) { taken.push(row) } else { rest.push(row) }
         }
@@ -118,7 +119,8 @@ impl Chunks {
             let _share = self.shared.background.take(MAX_PACK_BYTES as usize).await;
             let read = self.handles.store.chunks().read_small(next, MAX_PACK_BYTES).await;
             sent.resize(first + read.len(), None);
-            let (mut places, mut pack) = (Vec::new(), Vec::new());
+            let mut places = Vec::new();
+            let mut pack = Vec::new();
             for (at, read) in (first..).zip(read) {
                 let entry = read.map(|entry| address(at, entry));
                 if let Some(entry) = entry.filter(|entry| entry.dots.len() <= FEW_DOTS) {

@@ -64,7 +64,8 @@ impl Chunks {
         part: Option<Part>,
         pace: Option<Pace>,
     ) -> Reply {
-        let (swarm, started) = (&self.handles.swarm, self.handles.store.now());
+        let swarm = &self.handles.swarm;
+        let started = self.handles.store.now();
         let fetched = match part {
             Some(part) => swarm.fetch_part(peer, id, part).await.map(|pieces| {
                 (part.take as usize, Reply::Part(pieces.into_iter().map(LeafBytes::InChunk).collect()))

@@ -41,12 +41,14 @@ impl Chunks {
             _ => return BTreeMap::new(),
         };
         let swarm = &self.handles.swarm;
-        let (view, links, paths) = (self.view(), swarm.links(), swarm.paths().links());
+        let view = self.view();
+        let links = swarm.links();
+        let paths = swarm.paths().links();
         // Held until the chunk is queued on its link, so that the next chunk sees it there.
         let forwarding = links.forwarding();
         let peers = targets.iter().filter(|node| **node != self.me()).filter_map(|node| {
-            let (link, is_relayed) =
-                (links.to(*node).measured(), paths.get(node) == Some(&LinkPath::Relayed));
+            let link = links.to(*node).measured();
+            let is_relayed = paths.get(node) == Some(&LinkPath::Relayed);
             Some(Target { node: *node, link, is_relayed, level: view.member(node)?.metadata.level })
         });
         let Some(Chain { source, followers }) = forwarding.plan(links.now(), bytes, &Vec::from_iter(peers))
@@ -63,7 +65,9 @@ impl Chunks {
     /// Waits until the source has the chunk, and returns how long its copy took. `None` if that failed or is too slow.
     pub(super) async fn await_source(&self, follower: NodeId, upstream: &mut Upstream) -> Option<Duration> {
         let links = self.handles.swarm.links();
-        let (since, source, own) = (links.now(), links.to(upstream.node), links.to(follower));
+        let since = links.now();
+        let source = links.to(upstream.node);
+        let own = links.to(follower);
         loop {
             if let Ok(stored) = tokio::time::timeout(CHECK_EVERY, upstream.first_hop.changed()).await {
                 return stored.ok().map(|()| *upstream.first_hop.borrow());

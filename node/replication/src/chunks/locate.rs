@@ -107,7 +107,9 @@ impl Chunks {
         let ids = &[&[id][..], following].concat();
         let ask = |node: NodeId| async move { (node, self.list_at(node, ids).await) };
         let mut answers: FuturesUnordered<_> = self.peers().into_iter().chain([self.me()]).map(ask).collect();
-        let (mut found, mut is_complete, mut due) = (vec![Vec::new(); ids.len()], true, None);
+        let mut found = vec![Vec::new(); ids.len()];
+        let mut is_complete = true;
+        let mut due = None;
         loop {
             let next = match due {
                 Some(due) => tokio::time::timeout_at(due, answers.next()).await.ok().flatten(),

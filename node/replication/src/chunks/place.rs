@@ -120,8 +120,8 @@ impl Chunks {
         if within.is_some() {
             self.handles.swarm.throttle().serves_client();
         }
-        let (id, terms) =
-            (source.id(), Terms { leaf_size, durability, ack_grace: self.shared.ack_grace, within });
+        let id = source.id();
+        let terms = Terms { leaf_size, durability, ack_grace: self.shared.ack_grace, within };
         let (machine, started) =
             self.with_cluster(|cluster| (ChunkWrite::new(cluster, id, terms), cluster.now));
         let (shards, share, pending, work, local_failure) = Default::default();
@@ -178,7 +178,9 @@ impl ActiveWrite<'_> {
         for (node, request) in requests {
             match request {
                 Request::Refer(scheme) => {
-                    let (chunks, id, dot) = (self.chunks.clone(), self.id, self.dot);
+                    let chunks = self.chunks.clone();
+                    let id = self.id;
+                    let dot = self.dot;
                     self.work.push(Box::pin(async move {
                         let intact = chunks.refer_intact(node, id, scheme, dot).await;
                         (node, request, Ok(intact.map_or(Answer::Failed, Answer::Referred)))
@@ -197,8 +199,11 @@ impl ActiveWrite<'_> {
 
     /// Stores a piece in a task of its own. Dropping the work ends that, unless the piece is for this node.
     fn store(&mut self, node: NodeId, piece: Source, role: Option<Role>) {
-        let (chunks, dot, phase) = (self.chunks.clone(), self.dot, Arc::<Mutex<Phase>>::default());
-        let (request, is_background) = (Request::Store(piece.id().shard()), self.terms.within.is_none());
+        let chunks = self.chunks.clone();
+        let dot = self.dot;
+        let phase = Arc::<Mutex<Phase>>::default();
+        let request = Request::Store(piece.id().shard());
+        let is_background = self.terms.within.is_none();
         self.pending.insert(node, phase.clone());
         let task = self.chunks.handles.tasks.spawn(async move {
             if is_background && let Source::Chunk(shard) = &piece {
@@ -222,7 +227,9 @@ impl ActiveWrite<'_> {
 
     /// One shard. The first call fetches the chunk if necessary, and encodes it.
     async fn shard(&mut self, shard: Shard) -> Result<SlicedChunk, Unavailable> {
-        let (chunks, id, size) = (self.chunks, self.id, self.terms.leaf_size);
+        let chunks = self.chunks;
+        let id = self.id;
+        let size = self.terms.leaf_size;
         if self.shards.is_empty() {
             let chunk = match &self.source {
                 Source::Chunk(chunk) => chunk.clone(),
@@ -264,7 +271,8 @@ impl ActiveWrite<'_> {
     }
 
     fn handle_end(&mut self, (node, request, result): FinishedRequest) {
-        let (links, is_here) = (self.chunks.handles.swarm.links(), node == self.chunks.me());
+        let links = self.chunks.handles.swarm.links();
+        let is_here = node == self.chunks.me();
         self.pending.remove(&node);
         let answer = result.unwrap_or_else(|error| {
             debug!(peer = %node, chunk = %self.id, ?request, %error, "a piece was not stored");
@@ -286,7 +294,8 @@ impl ActiveWrite<'_> {
     fn finish_stragglers(self) {
         let Self { chunks, mut work, mut pending, .. } = self;
         let (Source::Chunk(chunk), Some(due)) = (self.source, self.machine.stragglers_due()) else { return };
-        let (bytes, links) = (chunk.size(), chunks.handles.swarm.links());
+        let bytes = chunk.size();
+        let links = chunks.handles.swarm.links();
         pending.remove(&chunks.me());
         let begun =
             pending.iter().filter(|(_, phase)| bytes <= SMALL_BYTES || *phase.lock() == Phase::Sending);
@@ -295,7 +304,8 @@ impl ActiveWrite<'_> {
             return;
         }
         let Some(share) = chunks.shared.stragglers.try_take(bytes) else { return };
-        let (swarm, stop) = (chunks.handles.swarm.clone(), chunks.handles.tasks.stop().clone());
+        let swarm = chunks.handles.swarm.clone();
+        let stop = chunks.handles.tasks.stop().clone();
         chunks.handles.tasks.spawn(async move {
             let _share = share;
             let finishing = async {
@@ -332,7 +342,8 @@ impl ActiveWrite<'_> {
         if !matches!(&self.source, Source::Chunk(chunk) if chunk.size() > SMALL_BYTES) {
             return None;
         }
-        let (view, links) = (self.chunks.view(), self.chunks.handles.swarm.links());
+        let view = self.chunks.view();
+        let links = self.chunks.handles.swarm.links();
         let stalled = self.pending.keys().filter(|node| **node != self.chunks.me()).filter_map(|peer| {
             let link = links.to(*peer).measured();
             let is_up = view.member(peer).is_some_and(|member| member.state.is_reachable());

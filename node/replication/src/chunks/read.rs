@@ -213,8 +213,12 @@ impl ActiveRead<'_> {
     }
 
     fn ask(&mut self, number: usize, request: Request) {
-        let (chunks, (node, shard), size) = (self.chunks, request.holder, self.machine.wanted().size);
-        let (piece, take, pace) = (self.id.piece(shard), request.bytes(size), self.options.pace);
+        let chunks = self.chunks;
+        let (node, shard) = request.holder;
+        let size = self.machine.wanted().size;
+        let piece = self.id.piece(shard);
+        let take = request.bytes(size);
+        let pace = self.options.pace;
         let part = request.part.map(|part| Part { size: piece_bytes(shard, size), skip: part.start, take });
         if node == chunks.me() {
             let fetching = chunks.fetch_local(piece, part);
@@ -297,7 +301,8 @@ impl ActiveRead<'_> {
     /// Replaces bad pieces, and queues missing copies. If many are being queued already, the next reader finds them again.
     async fn repair(self, retrieved: &RetrievedLeaf) {
         let Self { chunks, id, machine, replaces_copy, .. } = self;
-        let (store, mut size) = (&chunks.handles.store, machine.wanted().size);
+        let store = &chunks.handles.store;
+        let mut size = machine.wanted().size;
         if let RetrievedLeaf::Whole(chunk) = retrieved {
             size = chunk.bytes().len() as u64;
             chunks.replace_wrong(chunk, self.suspects.into_values().collect()).await;

@@ -113,8 +113,9 @@ impl Chunks {
 
     /// Adds a reference to the shards of an owed chunk. Returns whether they make the copy needless.
     pub(super) async fn refer_owed(&self, id: ChunkId, scheme: Scheme, dot: Dot) -> bool {
-        let (attempt, durability, mut silent) =
-            (Attempt::Stripe(scheme), Durability::Quorum, BTreeSet::new());
+        let attempt = Attempt::Stripe(scheme);
+        let durability = Durability::Quorum;
+        let mut silent = BTreeSet::new();
         let referred = self.attempt(attempt, &[id], dot, durability, &mut silent).await.concat();
         if let Some(placed) = self.with_cluster(|cluster| attempt.judge(cluster, id, durability, &referred)) {
             self.note_placed(placed);
@@ -154,7 +155,8 @@ impl Chunks {
                 self.refer_at(node, places.iter().map(|at| ids[*at]).collect(), attempt.scheme(), dot);
             (node, places, if silent.contains(&node) { None } else { referring.await })
         });
-        let (answers, mut referred) = (join_all(asking).await, vec![Vec::new(); ids.len()]);
+        let answers = join_all(asking).await;
+        let mut referred = vec![Vec::new(); ids.len()];
         for (node, places, pieces) in answers {
             let Some(pieces) = pieces else {
                 silent.insert(node);

@@ -63,7 +63,8 @@ impl Chunks {
         phase: &Mutex<Phase>,
     ) -> Result<(), PlaceError> {
         let Handles { me, store, swarm, .. } = &self.handles;
-        let (dots, is_here) = (&[dot], target == *me);
+        let dots = &[dot];
+        let is_here = target == *me;
         let chunk = match source {
             Source::Chunk(chunk) => chunk,
             Source::Id(id) => {

@@ -105,8 +105,10 @@ impl Driver {
             return;
         }
         let roster_status = self.handles.roster_status.borrow().clone();
-        let (now, drained) = (self.handles.store.now(), self.is_drained());
-        let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
+        let now = self.handles.store.now();
+        let drained = self.is_drained();
+        let view = self.handles.view.borrow().clone();
+        let ready = roster_status.standing().is_ok();
         let mut decision = Ok(());
         match self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref)) {
             None => {}
@@ -127,7 +129,8 @@ impl Driver {
 
     /// Once all chunks are handed off, asks whether the other members have this node's whole catalog.
     fn ask_to_leave(&self) {
-        let (catalog, replicator) = (self.catalog.clone(), self.handle.clone());
+        let catalog = self.catalog.clone();
+        let replicator = self.handle.clone();
         self.handles.tasks.spawn(async move {
             let may = match catalog.operate(Operator::Leave).await {
                 Ok(()) => Ok(()),
@@ -169,9 +172,11 @@ impl Driver {
     /// Records and announces that this node has left, and ends the process.
     fn finish_leave(&self) {
         info!("left the cluster: all chunks are replicated on other nodes");
-        let (store, left) = (self.handles.store.clone(), self.left.clone());
+        let store = self.handles.store.clone();
+        let left = self.left.clone();
         let stop = self.handles.tasks.stop().clone();
-        let (events, node) = (self.handles.events.clone(), self.handles.me);
+        let events = self.handles.events.clone();
+        let node = self.handles.me;
         self.handles.tasks.spawn(async move {
             let record = async || {
                 store.cluster().set_left(true).await.map_err(|error| error.to_string())?;

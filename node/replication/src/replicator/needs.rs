@@ -98,7 +98,8 @@ impl<'a> FileWalk<'a> {
 
     /// Reads the next page of versions; `false` at the end.
     async fn read_page(&mut self) -> Result<bool, DatabaseError> {
-        let (catalog, throttle) = (self.worker.handles.store.catalog(), self.worker.handles.swarm.throttle());
+        let catalog = self.worker.handles.store.catalog();
+        let throttle = self.worker.handles.swarm.throttle();
         let last = |versions: &VecDeque<Version>| versions.get(VERSIONS - 1).map(|version| version.dot);
         match self.next {
             WalkCursor::Survivors(after) => {

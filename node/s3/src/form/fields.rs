@@ -61,7 +61,8 @@ pub async fn read(content_type: &str, body: Body) -> S3Result<(Fields, Body)> {
     let boundary = multer::parse_boundary(content_type).map_err(malformed)?;
     let is_at_file = Arc::new(AtomicBool::new(false));
     let mut form = multer::Multipart::new(metered(body, Arc::clone(&is_at_file)), boundary);
-    let (mut fields, mut bytes) = (BTreeMap::<String, String>::new(), 0);
+    let mut fields = BTreeMap::<String, String>::new();
+    let mut bytes = 0;
     while let Some(field) = form.next_field().await.map_err(malformed)? {
         let name = field.name().unwrap_or_default().to_ascii_lowercase();
         if name == "file" {

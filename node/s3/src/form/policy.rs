@@ -57,7 +57,8 @@ pub fn check(bucket: &str, fields: &Fields) -> S3Result<(u64, u64)> {
         return Err(s3_error!(AccessDenied, "The form's policy has expired."));
     }
     let value = |field: &str| if field == "bucket" { bucket } else { fields.get(field).unwrap_or_default() };
-    let (mut sizes, mut mentioned) = ((0, u64::MAX), Vec::new());
+    let mut sizes = (0, u64::MAX);
+    let mut mentioned = Vec::new();
     for condition in &policy.conditions {
         let (field, holds) = match condition {
             PostPolicyCondition::Eq { field, value: wanted } => (field, value(field) == wanted),

@@ -125,8 +125,10 @@ fn document(
         head.serialize_content(writer)?;
         for row in rows {
             let VersionRow::Entry(name, entry) = row else { continue };
-            let (key, version_id) = (Some(key(name.as_str())), Some(entry.id.to_string()));
-            let (is_latest, last_modified) = (Some(entry.is_latest()), Some(date(entry.created_at)));
+            let key = Some(key(name.as_str()));
+            let version_id = Some(entry.id.to_string());
+            let is_latest = Some(entry.is_latest());
+            let last_modified = Some(date(entry.created_at));
             let owner = Some(owner());
             let Some(content) = &entry.content else {
                 writer.content(

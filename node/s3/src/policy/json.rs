@@ -132,7 +132,9 @@ fn retention_limit(bucket: &str, statement: &Map<String, Value>) -> S3Result<u32
 pub fn parse(bucket: &str, policy: &str) -> S3Result<Policy> {
     let policy: Value = serde_json::from_str(policy).map_err(malformed)?;
     let statements = object(&policy, &["Id", "Statement", "Version"])?.get("Statement");
-    let (mut readable, mut listable, mut limits) = (Vec::new(), Vec::new(), Vec::new());
+    let mut readable = Vec::new();
+    let mut listable = Vec::new();
+    let mut limits = Vec::new();
     for statement in items(Some(statements.ok_or_else(|| malformed("Statement is missing"))?)) {
         let statement =
             object(statement, &["Action", "Condition", "Effect", "Principal", "Resource", "Sid"])?;
@@ -148,7 +150,8 @@ pub fn parse(bucket: &str, policy: &str) -> S3Result<Policy> {
             }
             _ => return Err(unsupported("an Effect other than Allow or Deny")),
         }
-        let (mut gets, mut lists) = (false, false);
+        let mut gets = false;
+        let mut lists = false;
         for action in strings(statement.get("Action"), "Action")? {
             match action.to_ascii_lowercase().as_str() {
                 "s3:getobject" => gets = true,

@@ -65,7 +65,8 @@ impl Backups {
         // A member of an earlier release would run the backup without its options.
         self.names.requires(options::level_of(options)).await?;
         self.past.sync_with_majority().await?;
-        let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
+        let others = self.records.scan::<Backup>().await?.records;
+        let target = target.to_string();
         if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {
             return Err(AdminError::Conflict(format!(
                 "the backup {} to {} exists already",

@@ -84,7 +84,8 @@ impl Settings {
 
 impl Backups {
     pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
-        let (mut keys, mut secrets) = (Vec::new(), BTreeMap::new());
+        let mut keys = Vec::new();
+        let mut secrets = BTreeMap::new();
         for (id, mut key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
             if let Some(current) = self.keys.key(&id).await? {
                 // An app key follows its folders, whose former names a restore does not bring back.

@@ -83,7 +83,8 @@ impl<'a> ClusterSource<'a> {
     }
 
     async fn read_page(&mut self, page: Page) -> anyhow::Result<Vec<Entry>> {
-        let (past, mut versions) = (&self.backups.past, Vec::new());
+        let past = &self.backups.past;
+        let mut versions = Vec::new();
         let query = |prefix: &str, after| ListQuery {
             prefix: prefix.to_owned(),
             delimiter: None,
@@ -178,8 +179,8 @@ impl Source for ClusterSource<'_> {
         if content.chunks > MAX_LEAVES {
             return Err(format!("it has more than {MAX_LEAVES} chunks"));
         }
-        let (mut dag, mut leaves) =
-            (Dag::new(content, Some(*dot)).map_err(|error| error.to_string())?, Vec::new());
+        let mut dag = Dag::new(content, Some(*dot)).map_err(|error| error.to_string())?;
+        let mut leaves = Vec::new();
         while let Some((id, size)) =
             self.backups.reader.next_of(&mut dag).await.map_err(|error| error.to_string())?
         {

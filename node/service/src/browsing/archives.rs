@@ -118,8 +118,10 @@ impl Archives {
             }
         }
         let Plan { mut entries, share, .. } = plan;
-        let (reader, tasks) = (self.reader.clone(), self.tasks.clone());
-        let (checksums, comparing) = (self.checksums.clone(), self.comparing.clone());
+        let reader = self.reader.clone();
+        let tasks = self.tasks.clone();
+        let checksums = self.checksums.clone();
+        let comparing = self.comparing.clone();
         let laid_out = tokio::task::spawn_blocking(move || {
             let turn = comparing.lock();
             paths::make_distinct(&mut entries);
@@ -145,7 +147,8 @@ impl Archives {
             }
             Scope::Prefix(prefix) => prefix,
         };
-        let (mut found, mut after) = (0, None);
+        let mut found = 0;
+        let mut after = None;
         loop {
             let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
             let page = self.names.read_page(query, consistency).await?;
@@ -167,7 +170,8 @@ impl Archive {
 
 /// Hashes the records themselves, so that a release with another layout does not continue this one's downloads.
 fn fingerprint(entries: &[Entry]) -> String {
-    let (mut hash, mut directory) = (digest::Context::new(&digest::SHA256), zip::Directory::default());
+    let mut hash = digest::Context::new(&digest::SHA256);
+    let mut directory = zip::Directory::default();
     for Entry { member, source } in entries {
         hash.update(&member.header());
         hash.update(&directory.add(member, 0));

@@ -121,7 +121,8 @@ impl Scan {
             if self.is_complete() {
                 break;
             }
-            let (start, found) = (self.folder_bytes, &mut self.found);
+            let start = self.folder_bytes;
+            let found = &mut self.found;
             self.matcher.visit(&name[start..], |end| found.push(name[..start + end].to_owned()));
             last = name;
         }

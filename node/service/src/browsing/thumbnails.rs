@@ -91,7 +91,8 @@ pub struct Thumbnails {
 impl Thumbnails {
     /// Thumbnails with a cache of `cache_bytes` in `folder`.
     pub fn new(handles: &Handles, folder: PathBuf, cache_bytes: u64) -> Self {
-        let (outcomes, cached_bytes) = (Family::default(), Gauge::default());
+        let outcomes = Family::default();
+        let cached_bytes = Gauge::default();
         handles.metrics.register(|registry| {
             registry.register("thumbnails", "Thumbnail requests by outcome", outcomes.clone());
             registry.register(
@@ -142,7 +143,8 @@ impl Thumbnails {
 
     /// Removes the thumbnails that were not used for long, and all of them if the disk is nearly full.
     pub async fn sweep(&self) -> Result<(), ReadError> {
-        let (cache, nearly_full) = (self.cache.clone(), self.is_nearly_full().await);
+        let cache = self.cache.clone();
+        let nearly_full = self.is_nearly_full().await;
         let sweeping = tokio::task::spawn_blocking(move || cache.sweep(SystemTime::now(), nearly_full));
         sweeping.await.map_err(|error| ReadError::Store(error.into()))
     }
@@ -150,7 +152,8 @@ impl Thumbnails {
     async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize, nice: i32) -> ThumbnailResult {
         let content = file.version.content.as_ref().filter(|content| content.size > 0);
         let content = content.ok_or(NoThumbnail::Unsupported)?;
-        let (key, bytes) = (entry::key(content, size), content.size);
+        let key = entry::key(content, size);
+        let bytes = content.size;
         if let Some(cached) = self.cached(&key).await.filter(is_final) {
             return Ok((cached?, "cached"));
         }
@@ -194,7 +197,8 @@ impl Thumbnails {
     }
 
     async fn cached(&self, key: &str) -> Option<RenderResult> {
-        let (cache, key) = (self.cache.clone(), key.to_owned());
+        let cache = self.cache.clone();
+        let key = key.to_owned();
         entry::decode(tokio::task::spawn_blocking(move || cache.get(&key)).await.ok()??, wall_clock())
     }
 
@@ -284,7 +288,8 @@ fn is_final(cached: &RenderResult) -> bool {
 
 /// The first `bytes` of a file.
 async fn load(file: &OpenFile, bytes: u64) -> Result<Vec<u8>, ReadError> {
-    let (mut source, mut pieces) = (Vec::with_capacity(bytes as usize), file.read(0..bytes));
+    let mut source = Vec::with_capacity(bytes as usize);
+    let mut pieces = file.read(0..bytes);
     while let Some(piece) = pieces.try_next().await? {
         source.extend_from_slice(&piece);
     }

@@ -87,7 +87,8 @@ impl Invitations {
 
     /// Sets the keys and tokens that new machines get from now on.
     pub fn set_secrets(&self, security: &SecurityConfig) {
-        let (cluster_keys, api_tokens) = (security.cluster_keys.clone(), security.api_tokens.clone());
+        let cluster_keys = security.cluster_keys.clone();
+        let api_tokens = security.api_tokens.clone();
         *self.secrets.lock() = Secrets { cluster_keys, api_tokens };
     }
 
@@ -138,7 +139,8 @@ impl Invitations {
         if self.names.sync().await? != Consistency::Majority {
             return Err(WriteError::NotReady("too few members are up to find all invitations".to_owned()));
         }
-        let (now, mut revoked) = (wall_clock(), 0);
+        let now = wall_clock();
+        let mut revoked = 0;
         for stored in self.entries().await?.iter().filter(|stored| stored.value.is_open(now)) {
             match self.procedures.run(revoke(stored.key.clone(), self.me), None).await {
                 Ok(false) => {}

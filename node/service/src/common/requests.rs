@@ -70,8 +70,11 @@ pub struct Receipt {
 impl Receipt {
     pub(crate) fn new(version: &Version, durability: api::Durability, replicas: api::Replicas) -> Self {
         let content = version.content.as_ref().expect("a write publishes a file");
-        let (name, created_at) = (version.name.clone(), version.created_at);
-        let (cid, size, chunks) = (content.root, content.size, content.chunks);
+        let name = version.name.clone();
+        let created_at = version.created_at;
+        let cid = content.root;
+        let size = content.size;
+        let chunks = content.chunks;
         let version_id =
             Label::read(&content.attributes).map(|label| VersionId::new(version.dot, label.is_null));
         Self { name, cid, size, chunks, version: version.dot, version_id, created_at, durability, replicas }

@@ -100,7 +100,8 @@ impl Folders {
     pub fn new(storage: &Storage, keys: Arc<Keys>, locks: Arc<Locks>) -> Self {
         let Storage { handles, names, records, procedures, admission, .. } = storage.clone();
         let Handles { me, store, tasks, .. } = handles;
-        let (running, takeover) = (Mutex::default(), Mutex::new(Takeover::new(me)));
+        let running = Mutex::default();
+        let takeover = Mutex::new(Takeover::new(me));
         Self { me, store, tasks, keys, names, records, procedures, locks, admission, running, takeover }
     }
 
@@ -250,8 +251,10 @@ impl Folders {
             self.keys.follow_move(&from, &to, |marker| seen.contains(marker)).boxed().await?;
         }
         let total = self.store.catalog().count(job.work().from().as_str()).await?;
-        let (by, submitted) = (client.by.clone(), client.submitted.clone());
-        let (mut calls, mut reported_at) = (FuturesUnordered::new(), Instant::now());
+        let by = client.by.clone();
+        let submitted = client.submitted.clone();
+        let mut calls = FuturesUnordered::new();
+        let mut reported_at = Instant::now();
         loop {
             while let Some((id, call)) = job.poll_call() {
                 let performing = self.perform(call, submitted.as_ref(), by.clone());

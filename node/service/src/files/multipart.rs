@@ -154,7 +154,8 @@ impl Multipart {
         piece: ContentPiece,
         sums: Option<SumsLater>,
     ) -> Result<UploadPart, WriteError> {
-        let (this, id) = (self.clone(), *id);
+        let this = self.clone();
+        let id = *id;
         self.writer.detached(async move { this.store_part(id, number, piece, sums).await }).await
     }
 
@@ -174,8 +175,11 @@ impl Multipart {
             return Err(WriteError::NotReady("too few members are reachable to list all parts".to_owned()));
         }
         let parts = self.contents(*id).await?.into_iter().filter_map(|head| {
-            let (number, content) = (head.name.as_str().rsplit('/').next()?.parse().ok()?, head.content?);
-            let (created_at, version, sums) = (head.created_at, head.dot, Sums::read(&content));
+            let number = head.name.as_str().rsplit('/').next()?.parse().ok()?;
+            let content = head.content?;
+            let created_at = head.created_at;
+            let version = head.dot;
+            let sums = Sums::read(&content);
             Some(UploadPart { number, size: content.size, cid: content.root, version, created_at, sums })
         });
         Ok(Upload { parts: parts.collect(), ..upload })
@@ -214,12 +218,14 @@ impl Multipart {
         request: CompleteRequest,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let (this, id) = (self.clone(), *id);
+        let this = self.clone();
+        let id = *id;
         self.writer.detached(this.complete(id, request, by)).await
     }
 
     pub async fn abort_upload(self: &Arc<Self>, id: &UploadId) -> Result<(), WriteError> {
-        let (this, id) = (self.clone(), *id);
+        let this = self.clone();
+        let id = *id;
         let aborting = async move {
             let parts = this.contents(id).await?;
             let aborted = this.procedures.run(multipart::abort(id), None).await;
@@ -238,7 +244,8 @@ impl Multipart {
     /// Cleans up after the uploads that have ended or expired. The parts of an undecodable upload stay.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let mut result = Ok(());
-        let (prefix, mut after) = (record::prefix_of::<UploadRecord>(), None);
+        let prefix = record::prefix_of::<UploadRecord>();
+        let mut after = None;
         loop {
             // Parts can surface after their record is gone, so the folders are listed and not the records.
             let page = self

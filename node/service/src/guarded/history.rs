@@ -178,7 +178,8 @@ impl GuardedServices {
     ) -> Result<(OpenFile, Option<Doubt>), HistoryError> {
         self.check_read(name)?;
         let consistency = self.enter_history(name.as_str()).await?;
-        let (reader, is_sure) = (&self.services.history_reader, consistency == Consistency::Majority);
+        let reader = &self.services.history_reader;
+        let is_sure = consistency == Consistency::Majority;
         let moment = self.resolve(name.as_str(), as_of, consistency).await?;
         let State { version, doubt } = reader.state_at(name, &moment).await?;
         match version {

@@ -106,7 +106,8 @@ impl GuardedServices {
         new: api::NewSignIn,
         is_at_home: bool,
     ) -> Result<api::CreatedSignIn, SignInError> {
-        let (by, api::NewSignIn { name, grants, expires_in_secs }) = (&self.caller.id, new);
+        let by = &self.caller.id;
+        let api::NewSignIn { name, grants, expires_in_secs } = new;
         if *by != CallerId::Root && by.key().is_none_or(|id| id.kind() != KeyKind::Key) {
             let why = "only the API token and access keys can sign a device in";
             return Err(WriteError::Denied(why.to_owned()).into());

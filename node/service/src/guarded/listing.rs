@@ -22,7 +22,8 @@ where
     if caller.may_all(Right::Read, &query.prefix) {
         return list(query).await;
     }
-    let (mut page, mut consistency) = (Page::default(), Consistency::Majority);
+    let mut page = Page::default();
+    let mut consistency = Consistency::Majority;
     let mut last = query.after.clone();
     for on in caller.reads_below(&query.prefix) {
         let room = query.limit - page.files.len() - page.prefixes.len();

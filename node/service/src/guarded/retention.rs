@@ -46,7 +46,8 @@ impl GuardedServices {
         if !self.caller.knows_cluster || !self.caller.may_all(Right::Write, folder.as_str()) {
             return Err(WriteError::Denied(self.refusal(&format!("take a snapshot of {folder}"))));
         }
-        let (names, prefix) = (&self.services.names, folder.as_str().to_owned());
+        let names = &self.services.names;
+        let prefix = folder.as_str().to_owned();
         let first = ListQuery { prefix: prefix.clone(), delimiter: None, after: None, limit: 1 };
         let (page, consistency) = names.list(first).await?;
         if page.files.is_empty() && folder != Folder::ROOT {

@@ -34,7 +34,8 @@ impl GuardedServices {
     /// Adds a user. Their folders and quota come first, so that a failure leaves the request repeatable.
     pub async fn add_user(&self, new: api::NewUser) -> Result<api::Welcome, AdminError> {
         self.check_operator().await?;
-        let (is_home_given, quota) = (new.home.is_some(), new.quota_bytes);
+        let is_home_given = new.home.is_some();
+        let quota = new.quota_bytes;
         let user = self.services.keys.draft_user(new).await?;
         if !is_home_given {
             self.check_unused(&user).boxed().await?;

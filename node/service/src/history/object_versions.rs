@@ -49,7 +49,8 @@ impl ObjectVersions {
         precondition: Precondition,
         by: Option<CallerId>,
     ) -> Result<VersionId, WriteError> {
-        let (this, label) = (self.clone(), Label { is_null: versioning.is_suspended, ..Label::default() });
+        let this = self.clone();
+        let label = Label { is_null: versioning.is_suspended, ..Label::default() };
         let marking = async move { this.write_marker(&name, label, precondition, by).await };
         Ok(VersionId::new(self.writer.detached(marking).await?, label.is_null))
     }

@@ -88,7 +88,8 @@ impl Purge {
 
     /// Purges one name. A refusal is an error, unless it comes after many versions were marked and reported.
     async fn file(self, name: Name, missing: MissingResource) -> Result<FolderStream, WriteError> {
-        let (base, (sender, mut progress)) = (self.base.clone(), watch::channel((0, 0)));
+        let base = self.base.clone();
+        let (sender, mut progress) = watch::channel((0, 0));
         let procedure = purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.own);
         let purging = async move {
             let runner = Runner { by: Some(self.caller.id), progress: Some(&sender), ..Runner::default() };
@@ -101,7 +102,8 @@ impl Purge {
                 }
             }
         };
-        let (mut purging, many) = (purging.boxed(), base.limits.purged_quietly);
+        let mut purging = purging.boxed();
+        let many = base.limits.purged_quietly;
         tokio::select! {
             purged = &mut purging => return Ok(Box::pin(stream::iter([purged?]))),
             true = progress.wait_for(|(done, _)| *done > many).map(|found| found.is_ok()) => {}
@@ -179,7 +181,8 @@ impl Purge {
             Scope::History => Select::WithPast,
             Scope::Trash => self.own.as_ref().map_or(Select::Deleted, |own| trash_of(&own.access)),
         };
-        let (prefix, after) = (folder.as_str().to_owned(), progress.after.take());
+        let prefix = folder.as_str().to_owned();
+        let after = progress.after.take();
         let page =
             self.base.past.list(ListQuery { prefix, delimiter: None, after, limit: PAGE }, select).await?;
         let names: Vec<Name> = page.names.into_iter().map(|history| history.name).collect();
@@ -237,7 +240,8 @@ where
     F: Future<Output = Option<()>> + Send + 'static,
 {
     let (sender, mut receiver) = mpsc::channel(PAGE);
-    let (work, stop) = (work(sender), base.handles.tasks.stop().clone());
+    let work = work(sender);
+    let stop = base.handles.tasks.stop().clone();
     base.handles.tasks.spawn(async move { _ = stop.run_until_cancelled(work).await });
     Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))
 }

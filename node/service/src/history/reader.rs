@@ -218,7 +218,8 @@ impl HistoryReader {
     ) -> Result<Option<Moment>, ReadError> {
         let around = self.history.snapshots.around(folder).await?.into_iter();
         let named = around.filter(|(_, snapshot)| !snapshot.is_for_backup).filter_map(|(id, snapshot)| {
-            let (label, token) = (id.label.to_string(), format!("{}{}", id.folder, id.label));
+            let label = id.label.to_string();
+            let token = format!("{}{}", id.folder, id.label);
             let is_meant = id.folder.contains(folder.as_str()) && (label == text || token == text);
             let point = Point::Snapshot(Arc::new(snapshot.seen.filter(|_| is_meant)?));
             Some(Moment {
@@ -375,7 +376,8 @@ impl HistoryReader {
 
     async fn select_unrestricted(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
         let NameHistory { name, live, past, more, .. } = newest;
-        let (point, reach) = (&moment.point, moment.reach(name)?);
+        let point = &moment.point;
+        let reach = moment.reach(name)?;
         if !more {
             return Ok(as_of::state_at(live, past, point, reach));
         }
@@ -394,7 +396,8 @@ impl HistoryReader {
         if !current.is_empty() {
             return Ok(current);
         }
-        let (mut past, mut more) = (newest.past.clone(), newest.more);
+        let mut past = newest.past.clone();
+        let mut more = newest.more;
         while more
             && past.len() < MAX_PAST_VERSIONS
             && let Some(last) =
@@ -436,7 +439,8 @@ impl HistoryReader {
         let unfinished = stream::iter(unfinished.map(Entry::Folded).map(Ok));
         let mut entries = pin!(unfinished.chain(self.entries(prefix, delimiter, after.clone(), Select::All)));
         let mut budget = if limit >= LEAST_SHORT_PAGE { self.limits.names_examined } else { usize::MAX };
-        let (mut page, mut doubts) = (Page::default(), Vec::new());
+        let mut page = Page::default();
+        let mut doubts = Vec::new();
         while let Some(entry) = entries.try_next().await? {
             match &entry {
                 Entry::Name(history) => {
@@ -540,7 +544,8 @@ impl HistoryReader {
         is_visible: impl Fn(&PastVersion) -> bool,
     ) -> Result<Vec<api::FolderUsage>, HistoryError> {
         let _turn = self.summing.acquire().await;
-        let (top, mut name_bytes) = (folder.as_str().len(), 0);
+        let top = folder.as_str().len();
+        let mut name_bytes = 0;
         let mut sums = BTreeMap::from([(folder.as_str().to_owned(), (0, 0))]);
         for scope in scopes {
             let mut names = pin!(self.names(scope, None, Select::WithPast));
@@ -614,7 +619,8 @@ impl HistoryReader {
             limit: FIRST_BATCH,
         });
         let batches = stream::try_unfold(first, move |query| {
-            let (past, select) = (past.clone(), select.clone());
+            let past = past.clone();
+            let select = select.clone();
             async move {
                 let Some(query) = query else { return Ok::<_, ReadError>(None) };
                 let page = past.list(query.clone(), select).await?;

@@ -367,7 +367,8 @@ impl Restorer {
         lines: &mpsc::Sender<CodedLine<RestoreLine>>,
     ) -> Option<CodedLine<RestoreLine>> {
         let stopped = |problem, code| Some(CodedLine::new(RestoreLine::Stopped { problem }, code));
-        let (prefix, undeletes) = (restore.folder.as_str(), restore.moment.is_none());
+        let prefix = restore.folder.as_str();
+        let undeletes = restore.moment.is_none();
         let total = match self.past.count_names(prefix, undeletes).await {
             Ok(total) => total,
             Err(error) => return stopped(error.to_string(), None),
@@ -383,7 +384,8 @@ impl Restorer {
         let mut outcomes = pin!(refusal.chain(restoring.buffered(AT_ONCE)));
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut done, mut counts) = (0, RestoreCounts::default());
+        let mut done = 0;
+        let mut counts = RestoreCounts::default();
         loop {
             let next = tokio::select! {
                 biased;
@@ -524,7 +526,8 @@ impl Restorer {
         by: Option<CallerId>,
         room: &RestoreRoom,
     ) -> Result<(), WriteError> {
-        let (procedures, is_admitted) = (self.procedures.clone(), room.covers(change.name()));
+        let procedures = self.procedures.clone();
+        let is_admitted = room.covers(change.name());
         let runner = Runner { by, is_admitted, ..Runner::default() };
         self.writer.detached(async move { procedures.run_as(change.apply(), runner).await }).await
     }

@@ -63,7 +63,8 @@ impl RestorePlan<'_> {
 
     /// Reserves room for the changes.
     pub async fn reserve(mut self) -> Result<RestoreRoom, WriteError> {
-        let (admission, mut room) = (&self.base.admission, RestoreRoom::default());
+        let admission = &self.base.admission;
+        let mut room = RestoreRoom::default();
         self.weigh().await?;
         let growing = self.quotas.iter().filter(|quota| !quota.admits(self.growth.of(quota), 0));
         admission.recount(growing.cloned().collect()).await;

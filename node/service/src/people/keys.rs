@@ -325,7 +325,8 @@ impl Keys {
         }
         self.known.forget_all();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
-        let (records, id) = (self.records.clone(), id.clone());
+        let records = self.records.clone();
+        let id = id.clone();
         let deletion = async move {
             if let Err(error) = delete_key(&records, &id).await {
                 warn!(%error, key = %id, "could not delete the records of a revoked key");
@@ -453,7 +454,8 @@ impl Keys {
 
     /// Whether the keys that led to `key` are valid, and not too many. Their chain ends at the API token or at the key's user.
     async fn has_valid_creators(&self, key: &Key) -> Result<bool, ReadError> {
-        let (mut creator, user) = (key.made_by.key().cloned(), key.owner.as_ref().map(|owner| &owner.id));
+        let mut creator = key.made_by.key().cloned();
+        let user = key.owner.as_ref().map(|owner| &owner.id);
         for _ in 0..MAX_CREATORS {
             let Some(id) = creator.filter(|id| Some(id) != user) else { return Ok(true) };
             let Some(key) = self.valid_key(&id).await? else { return Ok(false) };

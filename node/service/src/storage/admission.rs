@@ -138,7 +138,8 @@ impl Admission {
 
     /// Admits a write whose bytes the quotas already count.
     pub fn exempt(self: &Arc<Self>, name: &Name) -> QuotaReservation {
-        let (admission, name) = (self.clone(), name.clone());
+        let admission = self.clone();
+        let name = name.clone();
         QuotaReservation { admission, name, moved: None, bytes: 0, room: u64::MAX, freed: None, number: None }
     }
 

@@ -59,7 +59,8 @@ impl ClockWatch {
                 unread.insert(State { clock: SteadyClock::new(self.purpose, saved), saved, is_ahead: false })
             }
         };
-        let (wall, at) = (wall_clock(), self.store.now());
+        let wall = wall_clock();
+        let at = self.store.now();
         let believed = ClockReading { time: state.clock.read(wall, self.store.running()), at };
         let is_ahead = believed.doubts(Time { agreed: wall, own: wall }, at);
         match (std::mem::replace(&mut state.is_ahead, is_ahead), is_ahead) {

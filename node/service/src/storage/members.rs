@@ -256,7 +256,8 @@ impl Members {
 /// Whether any answer is yes. A silent member (`None`) may be the only holder, so it rules out a no.
 async fn any_confirms(answers: impl Stream<Item = Option<bool>>) -> Result<bool, ReadError> {
     let mut answers = std::pin::pin!(answers);
-    let (mut answered, mut needed) = (0, 0);
+    let mut answered = 0;
+    let mut needed = 0;
     while let Some(answer) = answers.next().await {
         if answer == Some(true) {
             return Ok(true);

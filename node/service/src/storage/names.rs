@@ -409,7 +409,8 @@ impl Names {
 
     /// The format level of each member, or `None` while its process has not announced one.
     pub fn announced_levels(&self) -> Vec<Option<Level>> {
-        let (roster_status, view) = (self.roster_status.borrow(), self.view.borrow());
+        let roster_status = self.roster_status.borrow();
+        let view = self.view.borrow();
         let members = roster_status.roster().into_iter().flat_map(|roster| &roster.members);
         let announced =
             members.map(|(id, entry)| view.member(id).filter(|member| member.metadata.key == entry.key));

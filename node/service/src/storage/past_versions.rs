@@ -210,7 +210,8 @@ impl Past {
         }
         self.names.sync().await?;
         for record in self.of_name(name, Select::All, None, MAX_REPLACED).await?.past {
-            let (gone_at, version) = (record.ended_at(), record.version);
+            let gone_at = record.ended_at();
+            let version = record.version;
             let Some(content) = version.content else { continue };
             replaced.retain(|other| other.dot != version.dot);
             replaced.push(Replaced { dot: version.dot, content, created_at: version.created_at, gone_at });
@@ -222,7 +223,8 @@ impl Past {
 
     /// Those of the [replaced](Past::replaced) versions of a name that are within their grace period.
     pub(crate) async fn within_grace(&self, name: &Name) -> Result<Vec<Replaced>, ReadError> {
-        let (start, mut replaced) = (self.start_of_grace().await?, self.replaced(name).await?);
+        let start = self.start_of_grace().await?;
+        let mut replaced = self.replaced(name).await?;
         replaced.retain(|one| Some(one.gone_at) > start);
         Ok(replaced)
     }

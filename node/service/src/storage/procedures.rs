@@ -109,7 +109,8 @@ impl Procedures {
     where
         R: Record<Key: Clone + Send + Sync> + 'static,
     {
-        let (key, version) = (stored.key.clone(), stored.version);
+        let key = stored.key.clone();
+        let version = stored.version;
         let delete = async move |calls| records::delete_if_unchanged::<R>(&calls, &key, version).await;
         self.run(Procedure::new(delete), None).await
     }

@@ -77,7 +77,8 @@ impl Reader {
     /// Fetches a chunk by its id.
     pub async fn open_chunk(self: &Arc<Self>, id: ChunkId) -> Result<OpenChunk, ReadError> {
         let (chunk, share) = self.hold_chunk(id, self.chunk_size.max(UNKNOWN_BYTES) as u64).await?;
-        let (reader, size) = (self.clone(), chunk.bytes().len() as u64);
+        let reader = self.clone();
+        let size = chunk.bytes().len() as u64;
         Ok(OpenChunk { size, reader: Box::new(move |range| reader.read_chunk(chunk, share, range)) })
     }
 
@@ -113,7 +114,8 @@ impl Reader {
 
     /// The verified bytes of `range` of a file.
     pub fn read_range(self: &Arc<Self>, content: &Content, dot: Dot, mut range: Range<u64>) -> ByteStream {
-        let (reader, content) = (self.clone(), content.clone());
+        let reader = self.clone();
+        let content = content.clone();
         if content.root.codec() == Codec::Raw && content.size <= SMALL_BYTES as u64 && !range.is_empty() {
             // One piece, with nothing to read ahead: tasks and a channel would cost more than its bytes.
             return Box::pin(SyncStream::new(futures::stream::once(async move {
@@ -146,7 +148,8 @@ impl Reader {
         F: Future<Output = Result<(), ReadError>> + Send + 'static,
     {
         let (sender, mut receiver) = mpsc::channel(WAITING);
-        let (reading, pieces) = (self.chunks.reading().clone(), self.chunks.downloads().clone());
+        let reading = self.chunks.reading().clone();
+        let pieces = self.chunks.downloads().clone();
         let client = Arc::new(PieceSender { sender, reading, pieces, lent: self.lent.clone() });
         let sending = send(Arc::clone(&client));
         self.tasks.spawn(async move {
@@ -174,7 +177,8 @@ impl Reader {
         let mut at = range.start;
         let mut walk = Walk::new(content.root, content.size, range)?;
         let mut ahead = FuturesOrdered::new();
-        let (mut leaves, mut batch) = (VecDeque::new(), Arc::<[ChunkId]>::default());
+        let mut leaves = VecDeque::new();
+        let mut batch = Arc::<[ChunkId]>::default();
         let mut most_ahead = if reads_ahead { READ_AHEAD } else { 1 };
         let mut waits = 0;
         loop {
@@ -304,7 +308,8 @@ impl Reader {
         if content.chunks > most {
             return Err(ReadError::TooManyChunks { chunks: content.chunks, most });
         }
-        let (mut leaves, mut nodes) = (Vec::new(), Vec::new());
+        let mut leaves = Vec::new();
+        let mut nodes = Vec::new();
         let mut walk = Dag::new(content, Some(version.dot))?;
         while let Some((id, size)) = self.next_of(&mut walk).await.map_err(|e| e.of_file(&version.name))? {
             match id.codec() {

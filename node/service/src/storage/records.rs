@@ -96,7 +96,8 @@ impl Records {
         value: &R,
         durability: Durability,
     ) -> Result<Dot, WriteError> {
-        let (name, encoded) = (record::name_of::<R>(key)?, value.encode()?);
+        let name = record::name_of::<R>(key)?;
+        let encoded = value.encode()?;
         self.write(name, encoded, Precondition::None, durability).await
     }
 
@@ -113,7 +114,8 @@ impl Records {
 
     /// The same for the keys that begin with `key_prefix`.
     pub async fn scan_prefix<R: Record>(&self, key_prefix: &str) -> Result<Scan<R>, ReadError> {
-        let (mut scan, mut after) = (Scan::default(), None);
+        let mut scan = Scan::default();
+        let mut after = None;
         loop {
             after = self.extend(&mut scan, key_prefix, after).await?;
             if after.is_none() {
@@ -190,8 +192,8 @@ impl Records {
         let EncodedRecord { content_type, attributes, body } = encoded;
         let body =
             (!body.is_empty()).then(|| ContentPiece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(body))]))));
-        let (pieces, description) =
-            (body.into_iter().collect(), Some(Description { content_type, attributes }));
+        let pieces = body.into_iter().collect();
+        let description = Some(Description { content_type, attributes });
         let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
         Ok(self.writer.write(request, Options::default()).await?.version)
     }

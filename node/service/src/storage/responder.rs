@@ -233,7 +233,8 @@ impl Responder {
     /// Hashes the next chunks on this disk after `after`, by id, for at most [`PAGE_FOR`]. Bad copies are
     /// repaired like those that the scrub finds.
     async fn hash_page(&self, mut after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let (mut chunks, begun) = (Vec::<Checked>::new(), Instant::now());
+        let mut chunks = Vec::<Checked>::new();
+        let begun = Instant::now();
         loop {
             let step = self.store.chunks().after(after, STEP).await?;
             // A step whose chunks were all deleted since it was listed ends the page as if there were no more.

@@ -109,7 +109,8 @@ impl ClusterState {
 
     /// Records durably whether this node has left its cluster.
     pub async fn set_left(&self, has_left: bool) -> io::Result<()> {
-        let (path, folder) = (self.layout.left(), self.layout.root.clone());
+        let path = self.layout.left();
+        let folder = self.layout.root.clone();
         let write = move || match has_left {
             true => replace_file(&path, 0o600, b"This node has left its cluster.\n"),
             false if path.exists() => fs::remove_file(&path).and_then(|()| sync_folder(&folder)),

@@ -201,13 +201,15 @@ impl CatalogTables {
         name: &Name,
         limit: usize,
     ) -> Result<Vec<PastVersion>, DatabaseError> {
-        let (name, sql) = (name.clone(), format!("{MOVED_TO} ORDER BY ended_at - created_at DESC LIMIT ?2"));
+        let name = name.clone();
+        let sql = format!("{MOVED_TO} ORDER BY ended_at - created_at DESC LIMIT ?2");
         self.db.query(move |db| all(db, &sql, params![name.as_str(), saturate(limit)], record_of)).await
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.
     pub async fn count_with_history(&self, prefix: &str, only_gone: bool) -> Result<u64, DatabaseError> {
-        let (first, last) = (prefix.max(name::FIRST).to_owned(), successor(prefix));
+        let first = prefix.max(name::FIRST).to_owned();
+        let last = successor(prefix);
         let combine = if only_gone { "EXCEPT" } else { "UNION" };
         // A blob sorts after every text.
         let sql = format!(
@@ -221,7 +223,8 @@ impl CatalogTables {
 
     /// The history of the names with a prefix. For the empty prefix it reads one row, else all of their past versions.
     pub async fn past_usage(&self, prefix: &str) -> Result<PastUsage, DatabaseError> {
-        let (first, last) = (prefix.to_owned(), successor(prefix));
+        let first = prefix.to_owned();
+        let last = successor(prefix);
         self.db
             .query(move |db| {
                 let usage = |row: &Row<'_>| -> Result<PastUsage, DatabaseError> {
@@ -390,7 +393,8 @@ impl Listing {
         let from = from.map(|from| if after == Some(from.as_str()) { just_after(&from) } else { from });
         // The store's own names have no history.
         let from = from.filter(|from| from.as_str() >= name::FIRST);
-        let (limit, page) = (limit.max(1), HistoryPage::default());
+        let limit = limit.max(1);
+        let page = HistoryPage::default();
         Self { prefix, delimiter, limit, select, from, until: None, last: None, records: 0, page }
     }
 

@@ -110,7 +110,8 @@ impl CatalogTables {
 
     /// How many live names begin so.
     pub async fn count(&self, prefix: &str) -> Result<u64, DatabaseError> {
-        let (first, last) = (prefix.to_owned(), successor(prefix));
+        let first = prefix.to_owned();
+        let last = successor(prefix);
         self.db
             .query(move |db| {
                 let sql =
@@ -260,7 +261,8 @@ fn name_lines(db: &Connection, prefix: &str, after: &str) -> Result<String, Data
     let mut statement =
         db.prepare_cached("SELECT name FROM files WHERE deleted = 0 AND name >= ?1 ORDER BY name")?;
     let mut rows = statement.query([after.max(prefix).max(name::FIRST)])?;
-    let (mut lines, mut previous) = (String::new(), after.to_owned());
+    let mut lines = String::new();
+    let mut previous = after.to_owned();
     while lines.len() < LINES_BYTES
         && let Some(row) = rows.next()?
     {

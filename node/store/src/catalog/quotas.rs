@@ -146,7 +146,8 @@ impl Quotas {
     /// The quotas of the folders that a name is in, each with the bytes that a write of the name frees there: those that it
     /// replaces, and those of a name that is `moved`.
     pub async fn of(&self, name: &Name, moved: Option<&Name>) -> Result<Vec<(Quota, u64)>, DatabaseError> {
-        let (name, moved) = (name.clone(), moved.cloned());
+        let name = name.clone();
+        let moved = moved.cloned();
         let found =
             self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &name, moved.as_ref()))).await?;
         let with_freed = found.into_iter().map(|FreedBytes { quota, replaced, moved }| {
@@ -211,7 +212,8 @@ fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<F
         return Ok(Vec::new());
     }
     let size_of = |name: &Name| sum_of(db, name.as_str(), &after(name.as_str()));
-    let (replaced, moved_bytes) = (size_of(name)?, moved.map_or(Ok(0), size_of)?);
+    let replaced = size_of(name)?;
+    let moved_bytes = moved.map_or(Ok(0), size_of)?;
     let freed = found.into_iter().map(|quota| {
         let is_inside = moved.is_some_and(|moved| moved.as_str().starts_with(quota.0.folder.as_str()));
         FreedBytes { quota, replaced, moved: if is_inside { moved_bytes } else { 0 } }

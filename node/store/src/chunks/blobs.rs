@@ -242,7 +242,8 @@ impl Blobs {
 
     /// Checks a file's size and hash, and makes it durable under the chunk's name.
     pub fn finish(&self, sink: Sink) -> Result<DurableFile, WriteError> {
-        let (begun, id) = (Instant::now(), sink.id());
+        let begun = Instant::now();
+        let id = sink.id();
         let written = sink.keep()?;
         // It may have replaced a file.
         self.open_files.forget(&id);
@@ -305,7 +306,8 @@ impl Blobs {
         {
             return Some(pieces);
         }
-        let (this, db) = (self.clone(), db.clone());
+        let this = self.clone();
+        let db = db.clone();
         self.run(move || {
             let read = |open: &OpenChunk| {
                 blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_at).ok()?
@@ -404,7 +406,8 @@ impl Blobs {
         let batches: Vec<_> = disks.iter().flat_map(batches).collect();
         for (disk, ids) in batches {
             loop {
-                let (this, ids) = (self.clone(), ids.clone());
+                let this = self.clone();
+                let ids = ids.clone();
                 if let Ok(found) = self.run(move || this.present_on(disk, &ids)).await {
                     present.extend(found);
                     break;

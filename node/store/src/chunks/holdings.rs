@@ -171,7 +171,8 @@ impl Holdings {
     /// What this node has of chunks that a peer asks after, in its order.
     pub async fn look(&self, items: Vec<Item>) -> Result<Vec<Holds>, DatabaseError> {
         let looked = self.db.query(move |db| {
-            let (mut judge, mut files) = (Judge::new(db), Vec::new());
+            let mut judge = Judge::new(db);
+            let mut files = Vec::new();
             let mut look = |(at, item): (usize, &Item)| {
                 let held = chunks::find(db, &item.chunk)?.filter(|held| !held.is_unreadable);
                 let Some(held) = held else { return Ok(Holds::Lacks) };
@@ -223,7 +224,8 @@ impl Holdings {
         is_routine: bool,
     ) -> Result<Vec<Vec<HeldPiece>>, DatabaseError> {
         let read = move |db: &Connection| {
-            let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
+            let mut judge = Judge::new(db);
+            let mut found = Vec::with_capacity(ids.len());
             for id in &ids {
                 let mut pieces = Vec::new();
                 for id in Pieces::Stored.of(db, id)? {
@@ -257,7 +259,8 @@ impl Holdings {
     /// How the bytes of this node's `load` divide into forms. It reads every row.
     pub async fn forms(&self, load: Load) -> Result<Forms, DatabaseError> {
         let promise = self.promise;
-        let (clock, now) = (self.db.clock(), self.db.now());
+        let clock = self.db.clock();
+        let now = self.db.now();
         let read = move |db: &Connection| -> Result<_, DatabaseError> {
             let sql = "SELECT id, size, surplus.chunk_id NOTNULL, until FROM chunks
                  LEFT JOIN surplus ON surplus.chunk_id = id LEFT JOIN promises ON promises.chunk_id = id
@@ -266,8 +269,9 @@ impl Holdings {
             let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
             let mut forms = Forms { load, ..Forms::default() };
             while let Some(row) = rows.next()? {
-                let (id, size, is_surplus) =
-                    (chunk_at(row, 0)?, unsigned_at(row, 1)?, row.get::<_, bool>(2)?);
+                let id = chunk_at(row, 0)?;
+                let size = unsigned_at(row, 1)?;
+                let is_surplus = row.get::<_, bool>(2)?;
                 let surplus = if is_surplus { size } else { 0 };
                 forms.surplus += surplus;
                 if id.shard().is_some() || is_codable(&id, size) {

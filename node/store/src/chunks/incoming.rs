@@ -98,12 +98,16 @@ impl IncomingChunk {
         }
         let sink = self.settle().await?;
         let rest = self.gathered.split().freeze();
-        let (id, size, checksum) = (self.id, self.size, self.checksum);
+        let id = self.id;
+        let size = self.size;
+        let checksum = self.checksum;
         if size <= SMALL_BYTES as u64 {
             return self.store.put(Chunk::receive(id, rest, checksum)?, dots).await;
         }
         self.pieces.push(rest);
-        let (store, pieces, disk) = (self.store.clone(), self.pieces, sink.as_ref().map(Sink::disk));
+        let store = self.store.clone();
+        let pieces = self.pieces;
+        let disk = sink.as_ref().map(Sink::disk);
         let write = move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
             let _turn = sink.turn();
@@ -124,7 +128,10 @@ impl IncomingChunk {
     async fn pass_on(&mut self) -> Result<(), WriteError> {
         let pieces = std::mem::take(&mut self.pieces);
         let sink = self.settle().await?;
-        let (store, id, size, checksum) = (self.store.clone(), self.id, self.size, self.checksum);
+        let store = self.store.clone();
+        let id = self.id;
+        let size = self.size;
+        let checksum = self.checksum;
         self.writing = Some(tokio::task::spawn_blocking(move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
             let _turn = sink.turn();

@@ -213,7 +213,8 @@ impl Queue {
                 let sql =
                     "SELECT chunk_id, target_node_id FROM replication_queue_dots WHERE dot = ?1 LIMIT ?2";
                 all(db, sql, params![dot.to_string(), saturate(MAX_DUE)], |row| {
-                    let (chunk, target) = (chunk_at(row, 0)?, parse(row, 1, "a node id")?);
+                    let chunk = chunk_at(row, 0)?;
+                    let target = parse(row, 1, "a node id")?;
                     Ok(DueRow { chunk, target, attempts: 0, dots: vec![dot] })
                 })
             });
@@ -291,7 +292,8 @@ fn dots(db: &Connection, chunk: ChunkId, target: NodeId) -> Result<Vec<Dot>, Dat
 
 /// Takes dots off a row, and the row away once it has none.
 fn remove(db: &Connection, row: &DueRow, dots: &[Dot]) -> rusqlite::Result<()> {
-    let (chunk, target) = (row.chunk.to_string(), row.target.as_str());
+    let chunk = row.chunk.to_string();
+    let target = row.target.as_str();
     let mut delete = db.prepare_cached(
         "DELETE FROM replication_queue_dots WHERE chunk_id = ?1 AND target_node_id = ?2 AND dot = ?3",
     )?;
@@ -308,7 +310,8 @@ fn remove(db: &Connection, row: &DueRow, dots: &[Dot]) -> rusqlite::Result<()> {
 
 /// Drops what is owed of a chunk under one dot, to whomever.
 pub(crate) fn forget_dot_of(db: &Connection, chunk: &ChunkId, dot: &Dot) -> rusqlite::Result<()> {
-    let (chunk, dot) = (chunk.to_string(), dot.to_string());
+    let chunk = chunk.to_string();
+    let dot = dot.to_string();
     let gone = db
         .prepare_cached("DELETE FROM replication_queue_dots WHERE chunk_id = ?1 AND dot = ?2")?
         .execute([&chunk, &dot])?;

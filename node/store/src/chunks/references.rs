@@ -149,7 +149,8 @@ impl References {
     /// The copy and the shards of a chunk that are stored here, with their references.
     pub async fn of_pieces(&self, id: ChunkId) -> Result<Vec<(ChunkId, ChunkReferences)>, DatabaseError> {
         let read = move |db: &Connection| {
-            let (mut judge, mut found) = (Judge::new(db), Vec::new());
+            let mut judge = Judge::new(db);
+            let mut found = Vec::new();
             for piece in Pieces::Stored.of(db, &id)? {
                 found.extend(judge.kept(&piece)?.map(|kept| (piece, kept)));
             }
@@ -189,7 +190,8 @@ impl References {
     /// Whether a chunk or a shard of it is here for a version that survives, is not known yet, or ended after `time`.
     pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> Result<bool, DatabaseError> {
         let examine = move |db: &Connection| -> Result<bool, DatabaseError> {
-            let (mut judge, mut ended) = (Judge::new(db), Vec::new());
+            let mut judge = Judge::new(db);
+            let mut ended = Vec::new();
             let mut references = db.prepare_cached(OF_CHUNK)?;
             for piece in Pieces::Known.of(db, &id)? {
                 let mut rows = references.query([piece.to_string()])?;
@@ -349,7 +351,8 @@ impl References {
     pub async fn trust(&self, doubts: u64) -> Result<bool, DatabaseError> {
         let mut after = String::new();
         loop {
-            let (store, from) = (self.clone(), after);
+            let store = self.clone();
+            let from = after;
             let next = self.db.execute(move |db| {
                 if store.doubts() != doubts {
                     return Ok(None);

@@ -105,7 +105,8 @@ impl Release {
     fn verify(&self, id: ChunkId) -> Result<bool, ReadError> {
         let held = self.db.read_now(|db| find(db, &id))?.ok_or(ReadError::Missing(id))?;
         let state = held.in_file.then(|| self.blobs.file_state(&id, held.disk)).flatten();
-        let (hashed, now) = (self.blobs.hashed(), self.db.now());
+        let hashed = self.blobs.hashed();
+        let now = self.db.now();
         if state.is_some_and(|state| hashed.is_fresh(&id, state, now)) {
             return Ok(false);
         }
@@ -143,7 +144,8 @@ impl Release {
     ) -> Result<(u64, u64), DatabaseError> {
         let deleting = futures::stream::iter(chunks).map(move |id| self.delete(id, rule.clone()));
         let mut deleting = std::pin::pin!(deleting.buffer_unordered(DELETED_AT_ONCE));
-        let (mut count, mut freed) = (0, 0);
+        let mut count = 0;
+        let mut freed = 0;
         while let Some(deleted) = deleting.next().await {
             if let Ok(bytes) = deleted? {
                 count += 1;

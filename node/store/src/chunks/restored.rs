@@ -103,7 +103,8 @@ pub(crate) fn examine(
 /// Merges the two successive periods with the least time in use between them. The latest period is the first.
 fn merge_closest(gaps: &mut Vec<(i64, i64)>) {
     if let Some(at) = (1..gaps.len()).min_by_key(|at| gaps[at - 1].0.saturating_sub(gaps[*at].1)) {
-        let (earlier, later) = (gaps.remove(at), gaps[at - 1]);
+        let earlier = gaps.remove(at);
+        let later = gaps[at - 1];
         gaps[at - 1] = (earlier.0.min(later.0), earlier.1.max(later.1));
     }
 }

@@ -95,8 +95,8 @@ impl UnclaimedChunks {
     /// The database failed, or the system has no random numbers.
     pub async fn open_hold(&self) -> anyhow::Result<Dot> {
         let new = hold::new(getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?);
-        let (until, references) =
-            (to_millis(self.db.clock().running() + HOLD_OPEN_FOR), self.references.clone());
+        let until = to_millis(self.db.clock().running() + HOLD_OPEN_FOR);
+        let references = self.references.clone();
         let opening = self.db.execute(move |db| {
             let hold = open(db)?.map_or(new, |(hold, _)| hold);
             set_meta(db, OPEN, encode(&(hold, until)))?;
@@ -113,13 +113,16 @@ impl UnclaimedChunks {
     /// Looks at the unnamed chunks that are in doubt.
     pub async fn orphans(&self) -> Result<Orphans, DatabaseError> {
         let gaps = Arc::new(self.db.query(restored::gaps).await?);
-        let (has_gaps, mut found, mut after) = (!gaps.is_empty(), Orphans::None, None);
+        let has_gaps = !gaps.is_empty();
+        let mut found = Orphans::None;
+        let mut after = None;
         loop {
             let (mut page, next) = self.holdings.unnamed(after).await?;
             page.retain(|unnamed| unnamed.is_in_doubt);
             if !page.is_empty() {
                 found = Orphans::Some;
-                let (blobs, gaps) = (self.blobs.clone(), gaps.clone());
+                let blobs = self.blobs.clone();
+                let gaps = gaps.clone();
                 let db = self.db.clone();
                 let is_newer = move |unnamed: &UnreferencedChunk| {
                     let file = blobs.file_state(&unnamed.chunk, unnamed.disk);

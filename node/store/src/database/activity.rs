@@ -31,7 +31,8 @@ impl Activity {
     /// Waits between two rounds of periodic work: for `pause`, or on an idle node until the database changes, but at most
     /// 15 s.
     pub async fn pause(&self, pause: Duration) {
-        let (now, mut changes) = (Instant::now(), self.0.subscribe());
+        let now = Instant::now();
+        let mut changes = self.0.subscribe();
         let idle_for = now.saturating_duration_since(*changes.borrow());
         if idle_for < IDLE_AFTER {
             return sleep(pause).await;

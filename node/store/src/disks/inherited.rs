@@ -82,7 +82,8 @@ pub(crate) fn keep_inherited(layout: &Layout, ids: &[ChunkId]) -> io::Result<u64
     if !is_adopted(layout) {
         return Ok(0);
     }
-    let (list, mut bytes) = (if_there(File::open(path(layout)))?, 0);
+    let list = if_there(File::open(path(layout)))?;
+    let mut bytes = 0;
     for id in ids {
         let Some(file) = if_there(fs::metadata(layout.chunk(id)))? else { continue };
         let kept = layout.adopted().join(id.to_string());
@@ -99,7 +100,8 @@ pub(crate) fn keep_inherited(layout: &Layout, ids: &[ChunkId]) -> io::Result<u64
 
 fn contains(list: &File, wanted: &Key) -> io::Result<bool> {
     let mut key = Key::default();
-    let (mut low, mut high) = (0, list.metadata()?.len() / key.len() as u64);
+    let mut low = 0;
+    let mut high = list.metadata()?.len() / key.len() as u64;
     while low < high {
         let middle = low.midpoint(high);
         list.read_exact_at(&mut key, middle * size_of::<Key>() as u64)?;

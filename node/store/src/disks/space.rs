@@ -156,7 +156,8 @@ impl Space {
         let mut volumes = vec![blocking(move || this.measure()).await?];
         volumes.extend(self.other_volumes());
         let total = disks::total(&volumes, self.reserve());
-        let (free, capacity) = (total.free, total.size);
+        let free = total.free;
+        let capacity = total.size;
         let reserve = if volumes.len() == 1 { self.reserve() } else { free - total.room };
         // Under a user quota the disk reports free space that this node may not use. And no disk helps a database without room.
         let free = if self.db.room() == Room::Enough { free } else { free.min(reserve) };
@@ -164,8 +165,9 @@ impl Space {
             let free = free.saturating_add(spare_bytes(db)?);
             let mut totals = db.prepare_cached("SELECT chunks, bytes, names FROM totals")?;
             Ok(totals.query_row([], |row| {
-                let (chunks, bytes, files) =
-                    (unsigned_at(row, 0)?, unsigned_at(row, 1)?, unsigned_at(row, 2)?);
+                let chunks = unsigned_at(row, 0)?;
+                let bytes = unsigned_at(row, 1)?;
+                let files = unsigned_at(row, 2)?;
                 Ok(Usage { chunks, bytes, files, free, reserve, capacity, is_capped: false })
             })?)
         });
@@ -328,7 +330,8 @@ impl Space {
     ) -> Result<T, WriteError> {
         let data_dir = self.measure()?;
         let floor = self.floor(data_dir, bytes);
-        let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), data_dir)], Vec::new());
+        let mut trusted = vec![(self.disks.data_dir().clone(), data_dir)];
+        let mut suspect = Vec::new();
         for disk in self.disks.others() {
             match disk.state() {
                 state if !state.takes_chunks() => {}
@@ -410,7 +413,8 @@ impl Space {
     }
 
     fn check_floor(&self, data_dir: Volume, bytes: u64) -> Result<(), WriteError> {
-        let (free, reserve) = (data_dir.free, self.floor(data_dir, bytes).on(data_dir.size));
+        let free = data_dir.free;
+        let reserve = self.floor(data_dir, bytes).on(data_dir.size);
         if free < reserve.saturating_add(bytes) {
             return Err(WriteError::Full(SpaceShortage::Disk { free, reserve }));
         }

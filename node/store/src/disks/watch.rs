@@ -242,8 +242,9 @@ impl DiskWatch {
             if tracked.hanging.contains_key(path) {
                 return None;
             }
-            let (layout, owner, (sender, receiver)) =
-                (Layout { root: path.into() }, owner.clone(), mpsc::channel());
+            let layout = Layout { root: path.into() };
+            let owner = owner.clone();
+            let (sender, receiver) = mpsc::channel();
             let probe = move || drop(sender.send(probe::probe(&layout, &owner)));
             std::thread::Builder::new().name("store-probe".into()).spawn(probe).ok().map(|_| receiver)
         };
@@ -294,8 +295,11 @@ impl DiskWatch {
     /// Passes the last probes on to the data path and the report. Returns whether the condition of a disk has changed.
     fn publish(&self, tracked: &mut WatchState) -> bool {
         let conditions = tracked.inventory.update(&tracked.folders);
-        let (before, time) = (self.report(), self.disks.now());
-        let (mut report, mut disks, mut has_changed) = (Report::default(), Vec::new(), false);
+        let before = self.report();
+        let time = self.disks.now();
+        let mut report = Report::default();
+        let mut disks = Vec::new();
+        let mut has_changed = false;
         for condition in &conditions {
             let Condition { id, path, state, detail, volume } = condition;
             let is_news =

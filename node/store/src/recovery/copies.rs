@@ -49,7 +49,8 @@ impl Disks {
     /// shows in the disk's status, and leaves the earlier copies.
     pub async fn renew_database_copies(&self, every: Duration) -> Result<(), DatabaseError> {
         for disk in self.blobs.disks().others().into_iter().filter(|disk| disk.state().takes_chunks()) {
-            let (id, before) = (disk.id, disk.state());
+            let id = disk.id;
+            let before = disk.state();
             if before.copy_failure.is_some_and(|failure| self.blobs.disks().now() < failure.retry_at) {
                 continue;
             }
@@ -60,7 +61,8 @@ impl Disks {
                 disk.update(|state| state.copy_failure = None);
                 continue;
             };
-            let (this, target) = (self.clone(), disk.clone());
+            let this = self.clone();
+            let target = disk.clone();
             let failure = match blocking(move || this.write_copy(&target, due.round)).await {
                 Ok(path) => {
                     info!(path = %path.display(), "copied the database to a chunk disk");
@@ -105,7 +107,8 @@ impl Disks {
                 anyhow::Error::new(error)
             );
         }
-        let (state, reserve) = (disk.state(), self.space.reserve());
+        let state = disk.state();
+        let reserve = self.space.reserve();
         let layout = &state.layout;
         // Each step counts as one operation, so a disk that hangs is noticed and a long copy is not taken for a hang.
         let step = || {
@@ -128,7 +131,8 @@ impl Disks {
         let snapshot = Snapshot::take(&self.blobs, &self.chunks, layout, &mirrors, &step)?;
         let node: String = meta(snapshot.connection(), "node")?.context("the database names no node")?;
         let writes = known_writes(snapshot.connection())?;
-        let (mut paths, mut superseded) = (Vec::new(), Vec::new());
+        let mut paths = Vec::new();
+        let mut superseded = Vec::new();
         for path in database_copies(layout)? {
             match take_over(&path, &node, &writes, &snapshot) {
                 Ok(Some(copy)) => {

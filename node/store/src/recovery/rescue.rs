@@ -35,7 +35,8 @@ const FILES: [&str; 3] = ["", "-wal", "-shm"];
 
 /// Moves the database away, with its log.
 pub(crate) fn set_aside(layout: &Layout) -> Result<(), DiskError> {
-    let (path, aside) = (layout.database(), layout.aside());
+    let path = layout.database();
+    let aside = layout.aside();
     for suffix in FILES {
         if_there(fs::rename(with(&path, suffix), with(&aside, suffix)))
             .map_err(DiskError::when("set aside", &path))?;
@@ -247,7 +248,8 @@ pub(crate) fn around_damage<const N: usize>(
     mut take: impl FnMut(&Row<'_>) -> Result<u64, DatabaseError>,
 ) -> Result<Vec<(u64, u64)>, DatabaseError> {
     let mut statement = old.prepare(sql)?;
-    let (mut last, mut lost) = (0, Vec::new());
+    let mut last = 0;
+    let mut lost = Vec::new();
     loop {
         let mut rows = statement.query(params_from_iter(key(last)?))?;
         loop {

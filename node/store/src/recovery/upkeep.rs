@@ -132,7 +132,8 @@ impl Disks {
     /// # Errors
     /// The database failed; the next call goes on.
     pub async fn check(&self) -> Result<bool, DatabaseError> {
-        let (watch, blobs) = (self.watch.clone(), self.blobs.clone());
+        let watch = self.watch.clone();
+        let blobs = self.blobs.clone();
         let check = move || {
             let has_changed = watch.check();
             if has_changed {
@@ -179,7 +180,8 @@ impl Disks {
                     state.is_scanning
                 })
             {
-                let (this, scanned) = (self.clone(), disk.clone());
+                let this = self.clone();
+                let scanned = disk.clone();
                 let (found, has_adopted_folder) =
                     blocking(move || (this.scan(&scanned), inherited::is_adopted(&scanned.state().layout)))
                         .await;
@@ -209,7 +211,8 @@ impl Disks {
 
     /// The state of each disk as of the last check, the data directory first.
     pub async fn status(&self) -> Result<Vec<DiskStatus>, WriteError> {
-        let (space, reserve) = (self.space.clone(), self.space.reserve());
+        let space = self.space.clone();
+        let reserve = self.space.reserve();
         let volume = blocking(move || space.measure()).await?;
         let (stocks, in_data_dir) = self.db.query(|db| Ok((stocks(db)?, stock_of_data_dir(db)?))).await?;
         let root = &self.blobs.layout().root;
@@ -270,7 +273,8 @@ impl Disks {
             let known = all.iter().map(|disk| disk.path.as_str()).collect::<Vec<_>>().join(", ");
             return Err(DiskCommandError::Unknown { wanted: request.disk, known });
         };
-        let (watch, path) = (self.watch.clone(), disk.path.clone());
+        let watch = self.watch.clone();
+        let path = disk.path.clone();
         let refused = |why: &str| Err(DiskCommandError::Refused(format!("{} {why}", disk.path)));
         match (request.action, disk.id) {
             (_, Some(DiskId::DATA_DIR)) => {
@@ -310,7 +314,8 @@ impl Disks {
     }
 
     async fn adopt(&self, path: String) -> Result<(), DiskCommandError> {
-        let (watch, blobs) = (self.watch.clone(), self.blobs.clone());
+        let watch = self.watch.clone();
+        let blobs = self.blobs.clone();
         blocking(move || {
             adopt::adopt(&Layout { root: path.into() }, watch.node, blobs.layout(), blobs.disks())?;
             watch.check();

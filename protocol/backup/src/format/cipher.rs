@@ -95,7 +95,8 @@ impl KeyFile {
     pub fn new(key: &Key, password: &str, cost: u32, salt: [u8; 64], nonce: Nonce, now: UnixMillis) -> Self {
         let [encrypt, k, r] = [0..32, 32..48, 48..64].map(|range| Base64(key.0[range].to_vec()));
         let master = to_json(&MasterKey { mac: MacKey { k, r }, encrypt });
-        let (created, kdf) = (now.to_string(), "scrypt".to_owned());
+        let created = now.to_string();
+        let kdf = "scrypt".to_owned();
         let file =
             Self { created, kdf, n: cost, r: 8, p: 3, salt: Base64(salt.into()), data: Base64(Vec::new()) };
         Self { data: Base64(file.derive(password).expect("the cost is valid").seal(nonce, &master)), ..file }
@@ -117,7 +118,8 @@ impl KeyFile {
         {
             return None;
         }
-        let (params, mut key) = (scrypt::Params::new(self.n.ilog2() as u8, self.r, self.p).ok()?, [0; 64]);
+        let params = scrypt::Params::new(self.n.ilog2() as u8, self.r, self.p).ok()?;
+        let mut key = [0; 64];
         scrypt::scrypt(password.as_bytes(), &self.salt.0, &params, &mut key).ok()?;
         Some(Key(key))
     }

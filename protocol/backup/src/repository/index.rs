@@ -218,7 +218,8 @@ impl<'a> Index<'a> {
         let get = async |range| {
             Ok(repository.get(&Folder::Data.path(pack), Some(range)).await?.unwrap_or_default())
         };
-        let (offset, length) = (u64::from(place.offset), u64::from(place.length));
+        let offset = u64::from(place.offset);
+        let length = u64::from(place.length);
         let start = offset - offset % BLOCK;
         if offset + length > start + BLOCK || length > BLOCK / 8 {
             return get(offset..offset + length).await;

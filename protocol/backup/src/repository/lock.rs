@@ -59,7 +59,8 @@ pub async fn with_lock<T>(
 impl HeldLock<'_> {
     /// Renews the lock if that is due.
     pub async fn renew(&self) -> Result<()> {
-        let (io, (old, time)) = (self.repository.io, self.file.get());
+        let io = self.repository.io;
+        let (old, time) = self.file.get();
         if Duration::from_millis(time.0.abs_diff(io.now().0)) < RENEW_AFTER {
             return Ok(());
         }
@@ -97,7 +98,8 @@ impl HeldLock<'_> {
 }
 
 async fn write(repository: &Repository<'_>, exclusive: bool) -> Result<(Id, UnixMillis)> {
-    let (client, time) = (&repository.client, repository.io.now());
+    let client = &repository.client;
+    let time = repository.io.now();
     let lock = Lock {
         time,
         exclusive,

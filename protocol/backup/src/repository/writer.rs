@@ -60,8 +60,8 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         self.added.store(&places::key(kind, id), &[])?;
-        let (Repository { io, key, client, .. }, packer) =
-            (self.lock.repository, &mut self.packers[kind as usize]);
+        let Repository { io, key, client, .. } = self.lock.repository;
+        let packer = &mut self.packers[kind as usize];
         packer.add(key, random(*io), kind, id, body);
         let full = match kind {
             Kind::Data => self.pack_bytes,
@@ -79,7 +79,8 @@ impl<'a> Writer<'a> {
 
     /// Lists a pack in the next index file.
     pub async fn list(&mut self, pack: IndexedPack) -> Result<()> {
-        let (limits, packs) = (self.lock.repository.client.limits, &mut self.unindexed.packs);
+        let limits = self.lock.repository.client.limits;
+        let packs = &mut self.unindexed.packs;
         packs.push(pack);
         let blobs: usize = packs.iter().map(|pack| pack.blobs.len()).sum();
         if packs.len() >= limits.index_packs || blobs >= limits.blobs {
@@ -106,8 +107,8 @@ impl<'a> Writer<'a> {
     }
 
     async fn send(&mut self, kind: Kind) -> Result<()> {
-        let (Repository { io, key, .. }, packer) =
-            (self.lock.repository, std::mem::take(&mut self.packers[kind as usize]));
+        let Repository { io, key, .. } = self.lock.repository;
+        let packer = std::mem::take(&mut self.packers[kind as usize]);
         if packer.blobs.is_empty() {
             return Ok(());
         }

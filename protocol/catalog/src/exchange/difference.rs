@@ -282,7 +282,8 @@ impl Catalog {
         after: Option<Cursor>,
     ) -> Result<Option<Cursor>> {
         let mut room = PAGE_BYTES;
-        let (mut last_dot, mut last_name) = (None, None);
+        let mut last_dot = None;
+        let mut last_name = None;
         match after {
             None => {}
             Some(Cursor::Closed(dot)) => last_dot = Some(dot),

@@ -169,7 +169,8 @@ impl Catalog {
 
     /// Responds with the writes of this node, and of the members in `of`, that the requester has not seen.
     pub(crate) fn answer_sync(&mut self, step: &Step<'_>, Sync { known, of }: &Sync) -> Result<Response> {
-        let (mut seen, mut wanted) = (Seen::default(), Seen::default());
+        let mut seen = Seen::default();
+        let mut wanted = Seen::default();
         let is_meant = |origin: &Origin| origin.node == self.config.node || of.contains(&origin.node);
         for (origin, set) in self.knowledge.seen().iter().filter(|(origin, _)| is_meant(origin)) {
             if !known.covers(origin, set) {
@@ -206,7 +207,8 @@ impl Catalog {
                 return self.advance_sync(step, round);
             }
         };
-        let (next, is_ready) = (page.next.clone(), page.ready);
+        let next = page.next.clone();
+        let is_ready = page.ready;
         self.merge_page(step, &mut current, page)?;
         if let Some(after) = next {
             let pull = Pull { wanted: current.wanted.clone(), after: Some(after) };

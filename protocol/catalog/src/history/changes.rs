@@ -196,7 +196,8 @@ impl Catalog {
             return Ok(Response::NotReady(step.electorate.waits_for()));
         }
         let estimated: BTreeSet<&Dot> = check.estimated.iter().collect();
-        let (mut ended, mut past_versions) = (Vec::new(), Vec::new());
+        let mut ended = Vec::new();
+        let mut past_versions = Vec::new();
         for dot in check.dots.iter().take(MAX_CHECKED).filter(|_| self.keeps_history()) {
             match step.storage.past(dot)? {
                 Some(past_version) if estimated.contains(dot) => past_versions.push(past_version),

@@ -97,8 +97,8 @@ impl Catalog {
 
     fn ask_reviewers(&mut self, step: &Step<'_>, mut round: Round, members: Vec<NodeId>) {
         for member in members {
-            let (request, deadline) =
-                (Request::Review(round.question.clone()), step.now + REQUEST_TIMEOUT * 2);
+            let request = Request::Review(round.question.clone());
+            let deadline = step.now + REQUEST_TIMEOUT * 2;
             round.requests.insert(self.request(member, request, deadline, Purpose::Review));
         }
         self.review.round = Some(round);
@@ -155,7 +155,8 @@ impl Catalog {
         if let Some(cut) = cut {
             self.review.pace.rewind(cut);
         }
-        let (until, members) = (cut.or(until), step.electorate.members.len());
+        let until = cut.or(until);
+        let members = step.electorate.members.len();
         let mut repaired = 0;
         for ours in self.window(&*step.storage, (after, until), self.config.limits.review_window)?.0 {
             let holders = theirs.get(&ours.dot()).map_or(0, |(_, holders)| *holders);

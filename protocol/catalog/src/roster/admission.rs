@@ -79,7 +79,9 @@ impl Presence {
     pub fn handle_view(&mut self, now: Instant, view: &View) {
         let mut next = BTreeMap::new();
         for member in view.members().take(4 * MAX_MEMBERS) {
-            let (state, key, level) = (member.state, member.metadata.key, member.metadata.level);
+            let state = member.state;
+            let key = member.metadata.key;
+            let level = member.metadata.level;
             let live_at = match self.view.get(&member.id) {
                 _ if state.is_reachable() => now,
                 // It counts as live until this node saw it become unreachable.

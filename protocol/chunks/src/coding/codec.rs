@@ -110,7 +110,8 @@ struct Payloads {
 impl Payloads {
     fn of(shards: &[SlicedChunk]) -> Result<Self, DecodeError> {
         let first = shards.first().ok_or(DecodeError::TooFew)?;
-        let (id, scheme) = (first.id().whole(), first.id().shard().ok_or(DecodeError::Mismatched)?.scheme());
+        let id = first.id().whole();
+        let scheme = first.id().shard().ok_or(DecodeError::Mismatched)?.scheme();
         let size = first
             .whole_size()
             .filter(|size| *size <= MAX_CHUNK_BYTES as u64)
@@ -132,7 +133,8 @@ impl Payloads {
 
     /// Computes `range` of the missing payload `index`, and hands it over block by block.
     fn rebuild(&self, index: usize, range: Range<usize>, mut take: impl FnMut(&[u8])) {
-        let (coder, mut buffer) = (coder(self.scheme, *KERNELS), vec![0; BLOCK]);
+        let coder = coder(self.scheme, *KERNELS);
+        let mut buffer = vec![0; BLOCK];
         let present: Vec<bool> = self.by_index.iter().map(Option::is_some).collect();
         let plan =
             coder.decode_plan(&present, &[index]).expect("any k rows of a Cauchy code are independent");

@@ -36,11 +36,13 @@ pub fn plan(
     let total = |bytes: &dyn Fn(&Forms) -> u64| stored.values().map(bytes).fold(0, u64::saturating_add);
     let content =
         |form: Redundancy, bytes| Overhead::of(roster.copies(), form.scheme()).content(bytes).unwrap_or(0);
-    let (copied, wanted) = (Overhead::of(next.copies(), None), Overhead::of(next.copies(), to.scheme()));
+    let copied = Overhead::of(next.copies(), None);
+    let wanted = Overhead::of(next.copies(), to.scheme());
 
     let bytes_before = total(&|forms| forms.load.used);
     let mut small = total(&|forms| lasting(forms.load.used, forms.surplus));
-    let (mut bytes_after, mut bytes_to_move) = (0_u64, 0_u64);
+    let mut bytes_after = 0_u64;
+    let mut bytes_to_move = 0_u64;
     for form in Scheme::ALL.into_iter().map(Redundancy::Coded).chain([Redundancy::Copies]) {
         let of_form = |bytes: &BTreeMap<Redundancy, u64>| bytes.get(&form).copied().unwrap_or(0);
         let bytes = total(&|forms| lasting(of_form(&forms.large), of_form(&forms.large_surplus)));
@@ -68,7 +70,8 @@ pub fn plan(
     let usable = wanted.capacity(room.sizes(roster)).map(|content| wanted.stored(content));
     let needs_room = to != roster.redundancy() || next.copies() > roster.copies();
     let refusal = usable.filter(|usable| *usable < bytes_after && needs_room).map(|usable| {
-        let (needed, usable) = (ByteSize(bytes_after), ByteSize(usable));
+        let needed = ByteSize(bytes_after);
+        let usable = ByteSize(usable);
         let doubt = unsettled.as_ref().map(|why| format!("; {why}")).unwrap_or_default();
         let to = if to == roster.redundancy() { format!("{} copies", next.copies()) } else { to.to_string() };
         format!(
@@ -149,7 +152,8 @@ fn unsettled_warning(health: &Health) -> Option<String> {
 }
 
 fn weaker_warning(roster: &Roster, next: &Roster) -> Option<String> {
-    let (before, after) = (roster.tolerates(), next.tolerates());
+    let before = roster.tolerates();
+    let after = next.tolerates();
     (after < before).then(|| format!("fewer disks may be lost than before: {after} instead of {before}"))
 }
 

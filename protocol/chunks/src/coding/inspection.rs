@@ -111,7 +111,8 @@ impl FoundPieces {
     /// Compares the pieces with the owners on `ring`; `None` if there is no piece. One complete form is enough, so a chunk
     /// that awaits conversion lacks nothing.
     pub fn completeness(&self, ring: &Ring, copies: usize) -> Option<Completeness> {
-        let (stripe, holders) = (self.stripe(), self.holders());
+        let stripe = self.stripe();
+        let holders = self.holders();
         let of_form = |form: Redundancy| {
             let (intact, wanted) = match form.scheme() {
                 Some(scheme) => (stripe.spread(&holders, scheme), scheme.width()),

@@ -293,7 +293,8 @@ impl Stripe {
         fall_back: bool,
         layout: impl Fn(Redundancy) -> Layout,
     ) -> Verdict {
-        let (wanted, margin) = (layout(goal), self.margin());
+        let wanted = layout(goal);
+        let margin = self.margin();
         let all_answer = self.has_all_answers(&wanted);
         let advances = !fall_back && margin >= 0 && (all_answer || goal == Redundancy::Copies);
         let held = self.of(&me).iter().filter(|piece| piece.kept).map(|piece| Redundancy::of(piece.shard));

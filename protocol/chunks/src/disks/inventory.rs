@@ -119,7 +119,8 @@ impl Inventory {
             }
             self.used_folders.insert(path.clone());
             let state = if unwritable.is_some() { DiskState::ReadOnly } else { DiskState::Ok };
-            let (path, detail) = (path.clone(), unwritable.clone());
+            let path = path.clone();
+            let detail = unwritable.clone();
             conditions.push(Condition { id: Some(*id), path, state, detail, volume: Some(*volume) });
         }
         for (id, known) in self.disks.iter().filter(|(id, _)| !places.contains_key(*id)) {

@@ -147,7 +147,8 @@ impl Members<'_> {
 }
 
 fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64, findings: &mut Findings) {
-    let (redundancy, down) = (health.redundancy, &members.down);
+    let redundancy = health.redundancy;
+    let down = &members.down;
     let cause = match down.len() as u64 {
         0 => String::new(),
         n => format!(" while {} {} down", listed(down), verb(n, "is", "are")),
@@ -183,7 +184,8 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
     let full: BTreeSet<NodeId> =
         members.up.iter().filter(|n| n.room_left.is_some()).map(|n| n.node).collect();
     if let Some(scheme) = redundancy.scheme().filter(|_| !full.is_empty()) {
-        let (with_room, full) = (members.up.len() - full.len(), listed(&full));
+        let with_room = members.up.len() - full.len();
+        let full = listed(&full);
         let text = if with_room >= scheme.width() {
             format!(
                 "other members take the shards that belong on {full} until there is room: new chunks with such a shard \
@@ -200,7 +202,8 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
     if health.unconverted > 0 {
         let noun = if redundancy.scheme().is_some() { "copy or shard|copies and shards" } else { "shard" };
         let pieces = count(health.unconverted, noun);
-        let (bytes, are) = (ByteSize(health.unconverted_bytes), verb(health.unconverted, "is", "are"));
+        let bytes = ByteSize(health.unconverted_bytes);
+        let are = verb(health.unconverted, "is", "are");
         let text = format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}");
         findings.push(note(ProblemKind::REBALANCING, text).about("converting"));
     }

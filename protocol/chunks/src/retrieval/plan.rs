@@ -125,7 +125,8 @@ impl Retrieval {
     }
 
     fn cost(&self, cluster: &Cluster<'_>, request: &Request) -> Duration {
-        let ((node, shard), bytes) = (request.holder, request.bytes(self.wanted.size));
+        let (node, shard) = request.holder;
+        let bytes = request.bytes(self.wanted.size);
         let is_parity = shard.is_some_and(|shard| shard.index() >= shard.scheme().data());
         if node == cluster.me {
             // Background work is throttled, so it prefers any local piece.
@@ -150,7 +151,8 @@ impl Retrieval {
 
     /// Where the wanted bytes lie in the pieces of one form.
     fn spans(&self, form: Redundancy) -> Option<Vec<Span>> {
-        let (size, wanted) = (self.wanted.size, self.wanted.part.clone()?);
+        let size = self.wanted.size;
+        let wanted = self.wanted.part.clone()?;
         let Some(scheme) = form.scheme() else {
             return Some(vec![Span { shard: None, is_all: wanted == (0..size), range: wanted }]);
         };

@@ -77,7 +77,8 @@ fn offset(random: &mut Rng, size: u64) -> u64 {
 impl World {
     fn new(seed: u64) -> Self {
         let mut random = Rng::with_seed(seed);
-        let (me, faults) = (node(0), random.u8(0..4));
+        let me = node(0);
+        let faults = random.u8(0..4);
         let mut conduct = vec![(me, Conduct::Prompt)];
         for index in 1..NODES {
             let odd = random.choice([Conduct::Slow, Conduct::Failing, Conduct::Silent]).unwrap();
@@ -86,7 +87,8 @@ impl World {
 
         let mut all_forms: Vec<Redundancy> = forms().collect();
         random.shuffle(&mut all_forms);
-        let (old, new) = (layout(&mut random, all_forms[0]), layout(&mut random, all_forms[1]));
+        let old = layout(&mut random, all_forms[0]);
+        let new = layout(&mut random, all_forms[1]);
         let held: Vec<Holder> = old.iter().copied().filter(|_| random.u8(0..12) >= faults).collect();
         let guesses = [Vec::new(), old, new.clone(), layout(&mut random, all_forms[0])];
         let guess = random.choice(guesses).unwrap();
@@ -98,7 +100,8 @@ impl World {
         let converts = random.bool();
 
         let size = random.u64(256 << 10..=4 << 20);
-        let (one, other) = (offset(&mut random, size), offset(&mut random, size));
+        let one = offset(&mut random, size);
+        let other = offset(&mut random, size);
         let wanted = random.choice([None, Some(0..size), Some(one.min(other)..one.max(other) + 1)]).unwrap();
         Self {
             is_readable: suffice(&held) && (!converts || suffice(&new)),

@@ -65,7 +65,8 @@ impl Broadcasts {
         /// The packet counts as full once this many updates did not fit.
         const MISSES: usize = 8;
         debug_assert_eq!(self.entries.len(), self.order.len(), "each update is queued exactly once");
-        let (mut taken, mut misses) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut misses = 0;
         for key in &self.order {
             if taken.len() == most || misses == MISSES {
                 break;
@@ -83,7 +84,9 @@ impl Broadcasts {
         }
         for key in taken {
             self.order.remove(&key);
-            let (sent, number, subject) = (key.0 + 1, key.1, key.2);
+            let sent = key.0 + 1;
+            let number = key.1;
+            let subject = key.2;
             if sent >= limit {
                 self.entries.remove(&subject);
             } else {

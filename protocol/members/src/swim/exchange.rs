@@ -35,7 +35,8 @@ impl Swim {
         let head = ExchangeHead { cluster: self.constants.map(|c| c.cluster) };
         let mut out = minicbor::to_vec(head).expect("encoding to memory does not fail");
         Update::of(&self.me).encode_to(&mut out);
-        let (late, early) = (self.members.iter().skip(first), self.members.iter().take(first));
+        let late = self.members.iter().skip(first);
+        let early = self.members.iter().take(first);
         for (slot, member) in late.chain(early).filter(|(_, m)| !m.unheard) {
             if out.len() + ROOM > MAX_EXCHANGE {
                 break;
@@ -106,7 +107,8 @@ impl Exchange {
 
     fn parse(payload: &[u8], answers: bool) -> Result<Self, InvalidMessage> {
         let (ExchangeHead { cluster }, updates) = ExchangeHead::decode(payload)?;
-        let (mut claims, mut unheard) = (Vec::new(), Vec::new());
+        let mut claims = Vec::new();
+        let mut unheard = Vec::new();
         for update in updates {
             match update {
                 Update::Claim(claim) => claims.push(claim),

@@ -187,14 +187,16 @@ impl Swim {
         if !self.challenges.keep(now, received) {
             return;
         }
-        let (sender, until) = (header.sender, now + CHALLENGE_LIFE);
+        let sender = header.sender;
+        let until = now + CHALLENGE_LIFE;
         let nonce = self.nonces.ask(&mut self.rng, now, Some(sender), Purpose::Challenge, until);
         let answer = match (packet.message, packet.challenge) {
             (Message::Ping { nonce }, _) | (_, Some(nonce)) => Message::Ack { nonce },
             _ => Message::Gossip,
         };
         // A restarted member may not have this node's statement.
-        let (introduce, help) = (packet.unknown, packet.newcomer);
+        let introduce = packet.unknown;
+        let help = packet.newcomer;
         self.send(
             from,
             Some(sender),

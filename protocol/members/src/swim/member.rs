@@ -190,7 +190,8 @@ impl Members {
 
     /// Adds a member whose id is not in the table.
     pub fn insert(&mut self, member: Member) -> Slot {
-        let (id, state) = (member.id(), member.state());
+        let id = member.id();
+        let state = member.state();
         let at = self.position(&id).expect_err("is not in the table");
         let slot = if let Some(slot) = self.free.pop() {
             self.slots[slot as usize] = Some(member);
@@ -207,7 +208,8 @@ impl Members {
 
     pub fn remove(&mut self, slot: Slot) {
         let Some(member) = self.get(slot) else { return };
-        let (id, state) = (member.id(), member.state());
+        let id = member.id();
+        let state = member.state();
         let at = self.position(&id).expect("is in the table");
         self.order.remove(at);
         self.slots[slot as usize] = None;

@@ -53,7 +53,8 @@ impl Swim {
         until: Instant,
     ) -> Option<u64> {
         let member = self.members.get(slot)?;
-        let (id, routes) = (member.id(), self.routes(member));
+        let id = member.id();
+        let routes = self.routes(member);
         let nonce = self.nonces.ask(&mut self.rng, now, Some(id), purpose, until);
         // Broadcasts are sent a bounded number of times, so routes that probably lead nowhere get none.
         let best = self.route(member);

@@ -113,7 +113,8 @@ impl Swim {
         debug_assert!(statement.state != State::Suspect, "peers reject a node that suspects itself");
         let previous = self.me.statement();
         statement.incarnation = (statement.incarnation.max(previous.incarnation) + 1).min(MAX_INCARNATION);
-        let (was, state) = (previous.state, statement.state);
+        let was = previous.state;
+        let state = statement.state;
         let changed = was != state || previous.metadata != statement.metadata;
         self.me = Record::sign(&self.config.identity, statement);
         self.broadcast_own_statement();

@@ -84,7 +84,8 @@ impl Nonces {
         if asked.until < now || asked.to.is_some_and(|to| to != *from) {
             return None;
         }
-        let (purpose, until) = (asked.purpose, asked.until);
+        let purpose = asked.purpose;
+        let until = asked.until;
         self.asked.remove(&nonce);
         self.ends.remove(&(until, nonce));
         Some(purpose)

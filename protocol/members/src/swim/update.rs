@@ -38,7 +38,8 @@ impl Swim {
         };
         self.members.change(slot, change);
         let Some(member) = self.members.get(slot) else { return };
-        let (node, state) = (member.id(), member.state());
+        let node = member.id();
+        let state = member.state();
         let moved = was != state || record.statement().metadata != member.statement().metadata;
         if member.suspicion().is_none() || !state.is_reachable() {
             self.suspicions.end(slot);
@@ -114,7 +115,8 @@ impl Swim {
             self.drop_member(slot);
         }
         let news = Update::of(&record).to_bytes();
-        let (node, state) = (record.statement().id, record.statement().state);
+        let node = record.statement().id;
+        let state = record.statement().state;
         let slot = self.members.insert(Member::new(record));
         if state.is_reachable() {
             self.probes.add(&mut self.rng, slot);

@@ -188,7 +188,9 @@ impl Sealer {
         let key = self.keys.keys.iter().find(|k| k.id == key_id).ok_or(OpenError::UnknownKey)?;
         let (clear, sealed) = datagram.split_at(head);
         let (body, tag) = sealed.split_last_chunk::<TAG>().ok_or(OpenError::Malformed)?;
-        let (nonce, tag, mut plain) = (XNonce::from(nonce), Tag::from(*tag), body.to_vec());
+        let nonce = XNonce::from(nonce);
+        let tag = Tag::from(*tag);
+        let mut plain = body.to_vec();
         key.cipher
             .decrypt_inout_detached(&nonce, clear, plain.as_mut_slice().into(), &tag)
             .map_err(|_| OpenError::Forged)?;
@@ -258,7 +260,8 @@ impl Window {
         if behind >= Self::SIZE {
             return false;
         }
-        let (word, bit) = ((behind / 64) as usize, 1 << (behind % 64));
+        let word = (behind / 64) as usize;
+        let bit = 1 << (behind % 64);
         let fresh = self.bits[word] & bit == 0;
         self.bits[word] |= bit;
         fresh
@@ -270,7 +273,8 @@ impl Window {
             self.bits = [0; 4];
             return;
         }
-        let (words, bits) = ((by / 64) as usize, by % 64);
+        let words = (by / 64) as usize;
+        let bits = by % 64;
         for at in (0..4usize).rev() {
             let low = at.checked_sub(words).map_or(0, |from| self.bits[from]);
             let carry = at.checked_sub(words + 1).map_or(0, |from| self.bits[from]);

@@ -102,7 +102,8 @@ impl Change {
 
     async fn delete(&self, live: &[Version]) -> Result<(), Stop> {
         for Version { dot, .. } in live.iter().rev().filter(|version| self.was_seen(version)) {
-            let (name, precondition) = (self.name.clone(), Precondition::None);
+            let name = self.name.clone();
+            let precondition = Precondition::None;
             self.calls.conditionally(Call::Delete { name, version: Some(*dot), precondition }).await?;
             self.calls.leave(Some(format!("{} still has some of its conflicting versions", self.name)));
         }

@@ -338,7 +338,8 @@ impl Job {
     }
 
     fn list(&mut self) {
-        let (prefix, after) = (self.pass.work.from().to_string(), self.pass.next.take());
+        let prefix = self.pass.work.from().to_string();
+        let after = self.pass.next.take();
         self.call(State::Listing, Call::List { prefix, after, limit: PAGE });
     }
 
@@ -347,7 +348,8 @@ impl Job {
     }
 
     fn write_record(&mut self, state: State) -> Result<(), Failure> {
-        let (name, precondition) = (self.name.clone(), Precondition::Head(self.version));
+        let name = self.name.clone();
+        let precondition = Precondition::Head(self.version);
         self.call(state, Call::Put { name, encoded: self.record.encode()?, precondition });
         Ok(())
     }

@@ -56,7 +56,8 @@ impl Takeover {
         jobs: Vec<StoredRecord<JobRecord>>,
         around: &impl Surroundings,
     ) -> Vec<TakeoverAction> {
-        let (known, mut found) = (std::mem::take(&mut self.announced), Vec::new());
+        let known = std::mem::take(&mut self.announced);
+        let mut found = Vec::new();
         for job in jobs {
             let Ok(name) = record::name_of::<JobRecord>(&job.key) else { continue };
             if around.is_running(&name) {

@@ -105,7 +105,8 @@ async fn check_without_versions(calls: &Calls, bucket: &Name) -> Result<Bucket, 
     let settings = get::<Bucket>(calls, bucket).await?.map(|stored| stored.value).unwrap_or_default();
     if settings != Bucket::default() {
         sync(calls).await?;
-        let (now, rules) = (time(calls).await?.agreed, Rules::read(calls).await?);
+        let now = time(calls).await?.agreed;
+        let rules = Rules::read(calls).await?;
         let check = |case: &Case<'_>| {
             let name = &case.timeline.name;
             if name != bucket && case.chain.as_ref().is_some_and(|chain| !chain.entries().is_empty()) {

@@ -80,7 +80,8 @@ pub fn purge_within(
 ) -> Procedure<BTreeMap<Name, PurgeResult>> {
     Procedure::new(async move |calls| {
         let mut purge = Purge { calls, request, caller, own, begun: BTreeSet::new(), done: 0, total: 0 };
-        let (mut results, mut names) = (BTreeMap::new(), names);
+        let mut results = BTreeMap::new();
+        let mut names = names;
         while !names.is_empty() {
             for (name, plan) in purge.round(std::mem::take(&mut names)).await? {
                 if plan.as_ref().is_ok_and(|plan| plan.is_partial && plan.dots().next().is_some()) {
@@ -249,7 +250,8 @@ impl Purge {
     }
 
     async fn select(&self, name: &Name) -> Result<Selection, Stop> {
-        let (mut walk, mut selection) = (Walk::name(name), Selection::default());
+        let mut walk = Walk::name(name);
+        let mut selection = Selection::default();
         let identity = match &self.request.target {
             Target::Version(_, version) => Some(self.identity_of(name, *version).await?),
             Target::Name(_) | Target::Folder(_) => None,
@@ -309,8 +311,10 @@ impl Purge {
     }
 
     async fn try_prepare(&mut self, mandate: &Mandate, plan: &mut Plan) -> Result<(), Stop> {
-        let (now, bypass) = (mandate.time.agreed, self.request.bypass);
-        let (mut marks, mut live) = (BTreeMap::<Name, Marks>::new(), Vec::new());
+        let now = mandate.time.agreed;
+        let bypass = self.request.bypass;
+        let mut marks = BTreeMap::<Name, Marks>::new();
+        let mut live = Vec::new();
         plan.is_covered = true;
         for (name, dots) in plan.victims.iter().filter(|(_, dots)| !dots.is_empty()) {
             let mut walk = Walk::name(name);
@@ -375,7 +379,8 @@ fn check_unprotected(
     now: UnixMillis,
     bypass: bool,
 ) -> Result<(), HistoryRefusal> {
-    let (timeline, name) = (case.timeline, &case.timeline.name);
+    let timeline = case.timeline;
+    let name = &case.timeline.name;
     let past = || timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
     let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
     let holder = past().find_map(|past_version| case.snapshot_of(past_version)).or_else(|| {
@@ -429,7 +434,8 @@ impl Arrivals {
         if !with_history {
             return Ok(arrivals);
         }
-        let (mut walk, mut next) = (Walk::before(name, moved.position()), moved.version.clone());
+        let mut walk = Walk::before(name, moved.position());
+        let mut next = moved.version.clone();
         arrivals.between = Some((UnixMillis(0), moved.version.created_at));
         while let Some(timeline) = walk.next(calls).await? {
             for past_version in timeline.past {

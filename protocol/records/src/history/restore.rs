@@ -89,7 +89,8 @@ impl Change {
     }
 
     fn write(&self) -> Call {
-        let (name, replaced) = (self.name.clone(), self.replaceable.last().copied());
+        let name = self.name.clone();
+        let replaced = self.replaceable.last().copied();
         if self.action == RestoreAction::Delete {
             return Call::Delete { name, version: replaced, precondition: Precondition::None };
         }

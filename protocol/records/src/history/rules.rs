@@ -157,7 +157,8 @@ impl Rules {
             {
                 return Err(record.clone());
             }
-            let (keep, states) = (self.policies.effective(name.as_str(), UnixMillis(0))?.keep, states?);
+            let keep = self.policies.effective(name.as_str(), UnixMillis(0))?.keep;
+            let states = states?;
             let bucket = bucket.copied().unwrap_or_default();
             let chain = bucket.versioning.map(|versioning| {
                 let writes =
@@ -271,7 +272,8 @@ impl Case<'_> {
     /// day may have left no trace, so they go only when the day is out of reach. In a part of a name's history, any day may be
     /// busy.
     pub fn witness_until(&self, past_version: &PastVersion) -> Option<UnixMillis> {
-        let (version, day) = (&past_version.version, floor(past_version.version.created_at, DAY));
+        let version = &past_version.version;
+        let day = floor(past_version.version.created_at, DAY);
         let is_busy = self.is_older || self.timeline.is_truncated() || self.busy_days.contains(&day);
         (is_busy && version.file() == version.dot).then(|| later(day, DAY))
     }
@@ -305,13 +307,15 @@ impl Case<'_> {
             Why::Moved { .. } => Cause::Moved,
         };
         let version = &past_version.version;
-        let (began, is_taken_over) = (version.created_at.min(ended), end.by != version.by);
+        let began = version.created_at.min(ended);
+        let is_taken_over = end.by != version.by;
         Some(Span { began, end: Some((ended, cause)), is_taken_over, ..Span::live(version) })
     }
 
     /// Until when a past version is kept whatever its own times say.
     fn safe_until(&self, past_version: &PastVersion, time: Time) -> UnixMillis {
-        let (learned_at, minimum) = (self.learned_at(past_version, time), self.keep.minimum);
+        let learned_at = self.learned_at(past_version, time);
+        let minimum = self.keep.minimum;
         if past_version.is_estimated() {
             return later(learned_at, self.keep.keep.max(DAY));
         }
@@ -350,7 +354,8 @@ pub(super) struct Mandate {
 
 impl Mandate {
     pub async fn obtain(calls: &Calls) -> Result<Self, Stop> {
-        let (known, time) = (MajorityDots::ask(calls).await?, time(calls).await?);
+        let known = MajorityDots::ask(calls).await?;
+        let time = time(calls).await?;
         if !Bug::StalePolicy.is_planted() {
             sync(calls).await?;
         }

@@ -162,9 +162,11 @@ async fn growth_of(
     content: Option<&Content>,
     now: UnixMillis,
 ) -> Result<i128, Stop> {
-    let (mut walk, mut scales) = (Walk::name(name), Scales::new(Folder::ROOT));
+    let mut walk = Walk::name(name);
+    let mut scales = Scales::new(Folder::ROOT);
     // Those of the live and the new contents that count whether or not they are live.
-    let (mut live, mut pinned) = (Vec::new(), BTreeSet::<ChunkId>::new());
+    let mut live = Vec::new();
+    let mut pinned = BTreeSet::<ChunkId>::new();
     while let Some(timeline) = walk.next(calls).await? {
         let case = walk.case(calls, rules, &timeline).await??;
         pinned.extend(timeline.live.iter().filter(|version| would_pin(&case, version)).filter_map(root));

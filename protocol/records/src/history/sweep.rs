@@ -248,7 +248,8 @@ impl Sweep {
     }
 
     async fn expired(&mut self, walk: &mut Walk, timeline: &Timeline) -> Result<Vec<Candidate>, Stop> {
-        let (mut candidates, now) = (self.candidates(walk, timeline, None).await?, self.now());
+        let mut candidates = self.candidates(walk, timeline, None).await?;
+        let now = self.now();
         candidates.retain(|candidate| self.report.is_due(candidate.until, now));
         Ok(candidates)
     }
@@ -266,12 +267,14 @@ impl Sweep {
             self.postpone();
             return Ok(Vec::new());
         };
-        let (verdicts, mut weights) = (case.verdicts(self.mandate.time), Vec::new());
+        let verdicts = case.verdicts(self.mandate.time);
+        let mut weights = Vec::new();
         if let Some(scales) = scales {
             weights = scales.weigh(&self.calls, timeline, &verdicts).await?;
             self.report.examined += std::mem::take(&mut scales.examined);
         }
-        let (now, mut candidates) = (self.mandate.time.agreed, Vec::new());
+        let now = self.mandate.time.agreed;
+        let mut candidates = Vec::new();
         let remaining = remaining_identities(&case);
         for (index, (past_version, verdict)) in timeline.past.iter().zip(verdicts).enumerate() {
             match verdict {
@@ -463,7 +466,8 @@ impl Sweep {
     /// Deletes abandoned announcements of snapshots, and old restore points and evictions.
     async fn delete_leftovers(&mut self) -> Result<(), Stop> {
         let Self { calls, mandate, report, .. } = self;
-        let (rules, now) = (&mandate.rules, mandate.time.agreed);
+        let rules = &mandate.rules;
+        let now = mandate.time.agreed;
         for snapshot in rules.snapshots().filter(|snapshot| snapshot.value.seen.is_none()) {
             if report.is_due(later(snapshot.value.created_at, LEFTOVER_AFTER), now) {
                 delete_if_unchanged::<Snapshot>(calls, &snapshot.key, snapshot.version).await?;
@@ -521,7 +525,8 @@ impl Sweep {
     async fn delete_unneeded(&mut self, states: &[StoredRecord<VersionState>]) -> Result<(), Stop> {
         let Self { calls, mandate, report, .. } = self;
         let mut unneeded: BTreeMap<Dot, _> = states.iter().map(|state| (state.key.identity, state)).collect();
-        let (mut walk, now) = (Walk::name(&states[0].key.name), mandate.time.agreed);
+        let mut walk = Walk::name(&states[0].key.name);
+        let now = mandate.time.agreed;
         // A version is written before its state, so the sync has brought the versions of the states known before it.
         unneeded.retain(|_, state| mandate.known.contains(&state.version));
         if unneeded.len() < states.len() {

@@ -79,7 +79,8 @@ impl Trail {
                 self.steps.extend(moves.into_iter().rev().map(|moved| Step::Predecessors(Box::new(moved))));
             }
             Some(Step::Predecessors(moved)) => {
-                let (name, mut stay) = (moved.version.name.clone(), vec![*moved]);
+                let name = moved.version.name.clone();
+                let mut stay = vec![*moved];
                 for earlier in found {
                     if !stay.last().is_some_and(|next| is_continued(&earlier, &next.version)) {
                         break;

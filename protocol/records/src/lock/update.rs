@@ -68,7 +68,8 @@ struct PendingEdit {
 /// dropped.
 pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<EditResult>> {
     Procedure::new(async move |calls| {
-        let (name, deadline) = (record::name_of::<LockTable>(&top)?, calls.now() + RETRY_FOR);
+        let name = record::name_of::<LockTable>(&top)?;
+        let deadline = calls.now() + RETRY_FOR;
         let pending = |edit| PendingEdit { edit, result: Ok(None), is_settled: false };
         let mut edits: Vec<PendingEdit> = edits.into_iter().map(pending).collect();
         loop {
@@ -99,7 +100,8 @@ pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<Ed
             }
             calls.leave(Some("the lock may have been changed; a new one expires at its timeout".to_owned()));
             for dot in conflicts.into_iter().rev() {
-                let (name, precondition) = (name.clone(), Precondition::None);
+                let name = name.clone();
+                let precondition = Precondition::None;
                 calls.conditionally(Call::Delete { name, version: Some(dot), precondition }).await?;
             }
             // A new lock is confirmed by another read.

@@ -268,7 +268,8 @@ impl Walk {
 
 /// The part of a child that lies within the range.
 fn overlap(link: &Link, offset: u64, range: &Range<u64>) -> Option<LeafRead> {
-    let (start, end) = (range.start.max(offset), range.end.min(offset + link.size));
+    let start = range.start.max(offset);
+    let end = range.end.min(offset + link.size);
     (start < end).then(|| LeafRead {
         id: link.id,
         size: link.size,

@@ -61,7 +61,8 @@ pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
     if text.starts_with(['P', 'p']) {
         return span_length(text).ok_or(InvalidDuration::Unknown);
     }
-    let (mut total, mut before) = (Duration::ZERO, None);
+    let mut total = Duration::ZERO;
+    let mut before = None;
     for (number, unit) in terms(text) {
         let one = unit_length(if unit == "M" && before == Some(HOUR) { "m" } else { unit });
         let sum = one.and_then(|one| total.checked_add(multiple(number, one)?));
@@ -208,7 +209,8 @@ fn multiple(number: &str, one: Duration) -> Option<Duration> {
 
 fn span_length(text: &str) -> Option<Duration> {
     let span: Span = text.parse().ok()?;
-    let (years, months) = (u64::try_from(span.get_years()).ok()?, u64::try_from(span.get_months()).ok()?);
+    let years = u64::try_from(span.get_years()).ok()?;
+    let months = u64::try_from(span.get_months()).ok()?;
     let rest = span.years(0).months(0).to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
     Duration::try_from(rest).ok()?.checked_add(Duration::from_secs(years * YEAR_SECS + months * MONTH_SECS))
 }

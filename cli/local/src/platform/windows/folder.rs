@@ -64,7 +64,8 @@ impl Folder {
     }
 
     pub fn move_to(&self, from: &OsStr, folder: &Self, to: &OsStr, replace: bool) -> io::Result<()> {
-        let (from, to) = (self.entry(from)?, folder.entry(to)?);
+        let from = self.entry(from)?;
+        let to = folder.entry(to)?;
         retry_in_use(|| if replace { fs::rename(&from, &to) } else { atomicwrites::move_atomic(&from, &to) })
     }
 

@@ -76,8 +76,10 @@ impl Scan<'_> {
         let mut items =
             walk_within(root.to_owned(), config.filter.clone(), Boundary::new(root, true), focus.clone());
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
-        let (hasher, mut seen) = (RandomState::new(), HashSet::new());
-        let (transaction, mut began) = (state.begin()?, Instant::now());
+        let hasher = RandomState::new();
+        let mut seen = HashSet::new();
+        let transaction = state.begin()?;
+        let mut began = Instant::now();
         let mut unflushed = UnflushedPaths::new(root);
         while let Some(item) = items.recv().await {
             if item.kind == Kind::Folder && config.watches {

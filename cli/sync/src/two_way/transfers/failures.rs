@@ -206,7 +206,7 @@ impl Failures {
 
 /// Equal for two attempts at the same step on the same state.
 fn attempt(entry: &Entry, step: Step) -> String {
-    let (stamp, version) =
-        (entry.local.as_ref().map(|it| &it.stamp), entry.remote.as_ref().map(|it| &it.version));
+    let stamp = entry.local.as_ref().map(|it| &it.stamp);
+    let version = entry.remote.as_ref().map(|it| &it.version);
     format!("{:?} {stamp:?} {version:?}", discriminant(&step))
 }

@@ -38,7 +38,8 @@ pub struct Sender<'a> {
 impl Sender<'_> {
     pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
         let Self { client, config, disk, writer, bar, unanswered, lacks_room } = *self;
-        let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
+        let local = entry.local.as_ref().context("it has no local file")?;
+        let path = disk.path(&entry.path)?;
         let found = path.symlink_metadata()?;
         let check = |found: &_| stamp::check(&path, found, &local.stamp);
         check(&found)?;

@@ -69,7 +69,8 @@ pub(super) async fn receive_pack(
         return Ok(Reply::Present(present));
     }
     within(server.limits.stall, write_message(io, &Reply::Present(present.clone()))).await?;
-    let (hop, reports) = (Hop::of(from, server), offers.iter().any(|offer| offer.progress == Some(true)));
+    let hop = Hop::of(from, server);
+    let reports = offers.iter().any(|offer| offer.progress == Some(true));
     let mut intake = Intake::new(&hop, bytes, Some(Pace::Full), reports);
     let mut pack = Vec::new();
     // Whether the bytes of each that was wanted are what was announced.

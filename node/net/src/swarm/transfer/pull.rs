@@ -61,7 +61,8 @@ pub(super) async fn answer_pull(
         return Ok(Reply::Missing);
     };
     let hop = Hop::of(request.source, server);
-    let (mut fetching, mut reported) = (pin!(fetch_and_store(stream, request, &hop, server)), None);
+    let mut fetching = pin!(fetch_and_store(stream, request, &hop, server));
+    let mut reported = None;
     loop {
         let moved = Some(hop.link.moved(Direction::Receive));
         if std::mem::replace(&mut reported, moved) != moved {

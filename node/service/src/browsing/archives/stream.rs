@@ -90,8 +90,8 @@ impl Archive {
         output: &mut Output,
     ) -> Result<(), ReadError> {
         let unread = self.unread_parts(range, output.position, checksums);
-        let (mut prefetch, mut directory) =
-            (Prefetch::new(self, unread.iter().cloned()), Directory::default());
+        let mut prefetch = Prefetch::new(self, unread.iter().cloned());
+        let mut directory = Directory::default();
         for ((entry, unread), checksum) in self.entries.iter().zip(&unread).zip(checksums) {
             let mut checksum = *checksum;
             if !unread.is_empty() {
@@ -157,7 +157,8 @@ impl Archive {
             offset += length;
         }
         if offset != part.end {
-            let (path, end) = (&member.path, part.end);
+            let path = &member.path;
+            let end = part.end;
             return Err(ReadError::Store(anyhow::anyhow!(
                 "reading {path} ended at byte {offset}, not {end}"
             )));

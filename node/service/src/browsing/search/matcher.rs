@@ -29,7 +29,8 @@ pub struct Matcher {
 impl Matcher {
     /// A search for the words of `text`; `None` unless there are 1 to [`MAX_WORDS`].
     pub fn new(text: &str) -> Option<Self> {
-        let (mut folding, mut folded) = (TextNormalizer::new(), String::new());
+        let mut folding = TextNormalizer::new();
+        let mut folded = String::new();
         folding.fold(text, &mut folded);
         let words = folded.split(|c: char| c.is_whitespace() || c == '/').filter(|word| !word.is_empty());
         let words: Vec<String> = words.map(str::to_owned).collect();

@@ -230,7 +230,8 @@ impl<'a> Run<'a> {
             let Some(id) = fronts.min_by(|a, b| a.0.cmp(&b.0)).map(|(_, checked)| checked.id.whole()) else {
                 return Ok(());
             };
-            let (mut intact, mut bad) = (FoundPieces { chunk: id, pieces: Vec::new() }, Bad::new());
+            let mut intact = FoundPieces { chunk: id, pieces: Vec::new() };
+            let mut bad = Bad::new();
             self.total.chunks += 1;
             let mut needed = false;
             let mut folds = Vec::new();
@@ -327,7 +328,8 @@ impl<'a> Run<'a> {
 
     /// The pieces that the members hold now.
     async fn find(&self, ids: &[ChunkId]) -> Result<Vec<FoundPieces>, AbortReason> {
-        let (storing, chunks) = (self.storing(), &self.parts.chunks);
+        let storing = self.storing();
+        let chunks = &self.parts.chunks;
         let mut found =
             find(chunks, ids, HOLDERS_WITHIN).await.map_err(AbortReason::when("look up chunks"))?;
         // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
@@ -369,7 +371,9 @@ impl<'a> Run<'a> {
             };
             self.total.under_replicated += 1;
             self.total.single_copy += u64::from(margin == 0);
-            let (intact, wanted, scheme) = (intact as u64, wanted as u64, form.scheme().map(|_| form));
+            let intact = intact as u64;
+            let wanted = wanted as u64;
+            let scheme = form.scheme().map(|_| form);
             self.tell(VerifyLine::UnderReplicated { cid, intact, wanted, lacking, scheme }).await?;
         }
         Ok(())
@@ -505,7 +509,8 @@ impl<'a> Run<'a> {
             // A system name means nothing to a user, and the missing chunk is reported anyway.
             return Ok(());
         }
-        let (name, version) = (version.name.clone(), version.dot.to_string());
+        let name = version.name.clone();
+        let version = version.dot.to_string();
         self.tell(VerifyLine::Damaged { name, version, cid }).await
     }
 }

@@ -89,7 +89,8 @@ impl Secret {
 
 /// Encrypts `plain` with a cluster key or the master secret. Fails if the system gives no randomness.
 pub fn seal(key: &[u8; 32], plain: &[u8]) -> anyhow::Result<Vec<u8>> {
-    let (nonce, mut sealed) = (random::<NONCE_LEN>()?, plain.to_vec());
+    let nonce = random::<NONCE_LEN>()?;
+    let mut sealed = plain.to_vec();
     sealing_key(key)
         .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(PURPOSE), &mut sealed)
         .expect("a short text can be sealed");
@@ -99,7 +100,8 @@ pub fn seal(key: &[u8; 32], plain: &[u8]) -> anyhow::Result<Vec<u8>> {
 /// Undoes [`seal`]. `None` if another key was used.
 pub fn open(key: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>> {
     let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
-    let (nonce, mut bytes) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+    let nonce = Nonce::assume_unique_for_key(*nonce);
+    let mut bytes = sealed.to_vec();
     Some(sealing_key(key).open_in_place(nonce, Aad::from(PURPOSE), &mut bytes).ok()?.to_vec())
 }
 

@@ -71,7 +71,8 @@ impl Keys {
             .verify(self.user(name), &change.current, &[Budget::Key(device.clone())])
             .await?
             .ok_or(PasswordError::Wrong)?;
-        let (old, new) = (user.password, self.hash_new(&change.new).await?);
+        let old = user.password;
+        let new = self.hash_new(&change.new).await?;
         let kept = change.sign_out_others.then(|| device.clone());
         let user = self.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
         self.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;

@@ -80,7 +80,8 @@ impl Chains {
         is_shown: impl Fn(&Name, &Entry) -> bool,
     ) -> Result<VersionPage, ReadError> {
         self.sync().await?;
-        let (mut page, limit) = (VersionPage::default(), query.names.limit);
+        let mut page = VersionPage::default();
+        let limit = query.names.limit;
         // Nothing up to this name or prefix is listed any more.
         let mut listed = query.names.after.clone().unwrap_or_default();
         if let (Some(id), Ok(name)) = (query.after_id, listed.parse::<Name>())
@@ -91,7 +92,9 @@ impl Chains {
             let chain = self.local_chain(&name, versioning, Part { ids: &[id], length: limit + 1 }).await?;
             page.extend(&name, leading(chain.after(id), |entry| is_shown(&name, entry)), limit);
         }
-        let (mut cursor, mut examined, mut previous) = (listed.clone(), 0, (String::new(), None));
+        let mut cursor = listed.clone();
+        let mut examined = 0;
+        let mut previous = (String::new(), None);
         for range in ranges {
             while page.rows.len() <= limit {
                 if let (prefix, true) = query.fold(&cursor)

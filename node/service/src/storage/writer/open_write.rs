@@ -187,9 +187,11 @@ impl OpenWrite {
     ) -> Result<StoredContent, WriteError> {
         let source = pieces.whole_source();
         let mut leaves = pin!(pieces.leaves());
-        let (mut kept, mut ended) = (Vec::new(), false);
+        let mut kept = Vec::new();
+        let mut ended = false;
         let mut builder = Builder::default();
-        let (mut in_flight, mut depth) = (FuturesOrdered::new(), CHUNKS_IN_FLIGHT);
+        let mut in_flight = FuturesOrdered::new();
+        let mut depth = CHUNKS_IN_FLIGHT;
         // Both at once, so that a refusal does not wait for a client that sends slowly.
         loop {
             tokio::select! {
@@ -261,7 +263,9 @@ impl OpenWrite {
     /// Hashes a leaf and sends it to its owners.
     async fn store_leaf(&self, leaf: Leaf) -> PlacementTask {
         let share = self.backend.chunks.upload_share(leaf.len(), self.durability).await;
-        let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
+        let backend = self.backend.clone();
+        let dot = self.dot.dot;
+        let durability = self.durability;
         // Dropping the handle ends the task, so nothing continues for a failed upload.
         AbortOnDropHandle::new(self.backend.handles.tasks.spawn(async move {
             let _share = share;
@@ -278,7 +282,9 @@ impl OpenWrite {
     }
 
     fn refer_to(&self, leaves: Vec<StoredChunk>) -> PlacementTask {
-        let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
+        let backend = self.backend.clone();
+        let dot = self.dot.dot;
+        let durability = self.durability;
         let within = self.time_left();
         let referring = async move { backend.originals.refer(leaves, dot, durability, within).await };
         AbortOnDropHandle::new(self.backend.handles.tasks.spawn(referring))
@@ -295,7 +301,8 @@ impl OpenWrite {
                 return self.note_placed(placed).await;
             }
         }
-        let (dot, within) = (self.dot.dot, self.time_left());
+        let dot = self.dot.dot;
+        let within = self.time_left();
         let placed =
             self.backend.chunks.place(Source::Chunk(node.into()), dot, self.durability, within).await?;
         self.note_placed(&placed).await
@@ -343,7 +350,8 @@ impl OpenWrite {
                 return Err(error);
             }
         };
-        let (within, created_at) = (self.time_left().max(PUBLISH_WITHIN), self.backend.clock.now());
+        let within = self.time_left().max(PUBLISH_WITHIN);
+        let created_at = self.backend.clock.now();
         let Self { backend, name, dot: open, durability, progress, is_deferred, .. } = self;
         let dot = open.dot;
         let command = Command::Publish {
@@ -444,7 +452,8 @@ impl OpenDot {
     /// Closes the dot in a task of its own, because the catalog may be busy for a long time.
     fn close(&mut self) -> JoinHandle<()> {
         self.is_open = false;
-        let (backend, dot) = (self.backend.clone(), self.dot);
+        let backend = self.backend.clone();
+        let dot = self.dot;
         self.backend.handles.tasks.spawn(async move {
             backend.catalog.close(dot, backend.handles.tasks.stop()).await;
             backend.forget_owed(dot).await;

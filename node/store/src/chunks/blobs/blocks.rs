@@ -115,7 +115,8 @@ pub(super) fn read(
         return Ok(None);
     }
     let block = BLOCK as u64;
-    let (first, end) = (part.start / block, part.end.next_multiple_of(block).min(size));
+    let first = part.start / block;
+    let end = part.end.next_multiple_of(block).min(size);
     let mut expected = sums.chunks_exact(8).skip(first as usize);
     let mut pieces = Vec::new();
     for from in (first * block..end).step_by(PIECE as usize) {

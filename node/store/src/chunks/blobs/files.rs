@@ -96,9 +96,11 @@ impl Sink {
             .open(&path)
             .inspect_err(|_| claim.disk.note_failed_file(id, expected))
             .map_err(DiskError::when("create", &path))?;
-        let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
+        let verifier = (!verified).then(|| Verifier::new(id, expected, None));
+        let is_cached = verified;
         let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
-        let (blocks, claim) = (BlockHasher::default(), Arc::new(claim));
+        let blocks = BlockHasher::default();
+        let claim = Arc::new(claim);
         Ok(Self {
             id,
             expected,
@@ -149,7 +151,8 @@ impl Sink {
         }
         self.verifier.take().map_or(Ok(()), Verifier::finish)?;
         self.make_durable().inspect_err(|_| self.note_failure())?;
-        let (sums, room) = (std::mem::take(&mut self.blocks).finish(), std::mem::take(&mut self.room));
+        let sums = std::mem::take(&mut self.blocks).finish();
+        let room = std::mem::take(&mut self.room);
         Ok(DurableFile { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
     }
 
@@ -160,7 +163,8 @@ impl Sink {
             // pages, and evicts none that readers need.
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
-        let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
+        let folder = self.claim.layout.folder(&self.id);
+        let path = self.claim.layout.chunk(&self.id);
         let has_predecessor = path.exists();
         // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
         if has_predecessor && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {

@@ -88,7 +88,8 @@ impl Packs {
         }
         let folder = layout.packs();
         create_folders(&folder).map_err(DiskError::when("create", &folder))?;
-        let (last, mut next) = (end / PACK, end);
+        let last = end / PACK;
+        let mut next = end;
         for entry in fs::read_dir(&folder).map_err(DiskError::when("read", &folder))? {
             let path = entry.map_err(DiskError::when("read", &folder))?.path();
             let number = path.file_stem().and_then(|name| name.to_str()).and_then(|name| name.parse().ok());
@@ -125,7 +126,8 @@ impl Packs {
         let size = pages(i64::try_from(bytes.len()).unwrap_or(PACK));
         let left = PACK - tail.end % PACK;
         let place = if left < size { tail.end + left } else { tail.end };
-        let (pack, path) = (place / PACK, self.layout.pack(place / PACK));
+        let pack = place / PACK;
+        let path = self.layout.pack(place / PACK);
         if tail.open.last().is_none_or(|(open, _)| *open != pack) {
             let Some(file) = create(&self.layout, pack).map_err(DiskError::when("create", &path))? else {
                 warn!("this file system cannot punch holes: all small chunks are stored in the database");
@@ -211,7 +213,8 @@ impl Packs {
             let next = end.min((place / PACK + 1) * PACK);
             let file = OpenOptions::new().write(true).open(self.layout.pack(place / PACK));
             if let Some(file) = if_there(file)? {
-                let (from, bytes) = ((place % PACK).unsigned_abs(), (next - place).unsigned_abs());
+                let from = (place % PACK).unsigned_abs();
+                let bytes = (next - place).unsigned_abs();
                 fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, from, bytes)?;
             }
             place = next;
@@ -286,7 +289,8 @@ fn forget_missing(layout: &Layout, db: &Connection) -> Result<(), DatabaseError>
          ORDER BY packed LIMIT 1";
     let mut from = FIRST;
     while let Some(place) = one(db, next, [from], |row| Ok(row.get::<_, i64>(0)?))? {
-        let (pack, path) = (place / PACK, layout.pack(place / PACK));
+        let pack = place / PACK;
+        let path = layout.pack(place / PACK);
         from = (pack + 1) * PACK;
         let found = if_there(fs::metadata(&path)).map_err(DiskError::when("look at", &path))?;
         let length = found.map_or(0, |found| saturate(found.len()));

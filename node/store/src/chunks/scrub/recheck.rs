@@ -39,7 +39,8 @@ enum RetryOutcome {
 impl Scrubber {
     /// Tries the next failed pieces after `after`. An intact one loses its mark, or is copied back from the quarantine.
     pub async fn recheck(&self, after: Option<ChunkId>) -> Result<RecheckReport, WriteError> {
-        let (this, after) = (self.clone(), after.map_or_else(String::new, |id| id.to_string()));
+        let this = self.clone();
+        let after = after.map_or_else(String::new, |id| id.to_string());
         let failed = self.blobs.run(move || this.failed_after(&after)).await?;
         let next = failed.values().nth(STEP - 1).map(|piece| piece.id);
         let mut step = RecheckReport { next, ..RecheckReport::default() };

@@ -142,7 +142,8 @@ impl Disks {
 
     /// Each part can be repeated after a crash. Returns the bytes in `adopted/`.
     async fn complete_adoption(&self, layout: Layout) -> Result<u64> {
-        let (folder, disk) = (layout.adopted(), layout.clone());
+        let folder = layout.adopted();
+        let disk = layout.clone();
         let prepare = move || -> Result<bool> {
             let is_incomplete = fs::exists(disk.adopted().join(INCOMPLETE))?;
             if is_incomplete {
@@ -171,7 +172,8 @@ fn set_node_aside(layout: &Layout) -> Result<()> {
     for entry in fs::read_dir(&layout.root)? {
         let name = entry?.file_name();
         if name.to_str().is_some_and(|name| name.starts_with("kepler.db") || OF_THE_NODE.contains(&name)) {
-            let (from, to) = (layout.root.join(&name), layout.adopted().join(&name));
+            let from = layout.root.join(&name);
+            let to = layout.adopted().join(&name);
             ensure!(!fs::exists(&to)?, "both {} and {} exist: move one away", from.display(), to.display());
             fs::rename(&from, &to).with_context(|| format!("move {}", from.display()))?;
         }

@@ -67,7 +67,8 @@ impl Disks {
         worked: &mut UpkeepOutcome,
     ) -> Result<(), WriteError> {
         // Read before the rows: a write that has ended by now has committed its row, and no new one begins.
-        let (from, before) = (disk.id, disk.state());
+        let from = disk.id;
+        let before = disk.state();
         let mut pass = before.pass;
         if self.blobs.disks().now() < pass.not_before {
             return Ok(());
@@ -111,7 +112,8 @@ impl Disks {
         if ids.is_empty() {
             // A chunk that is unreadable only once is no reason to call the drain stalled.
             let was_retry = pass.not_before > Instant::ZERO;
-            let (left, now) = (pass.unreadable, self.blobs.disks().now());
+            let left = pass.unreadable;
+            let now = self.blobs.disks().now();
             stalled = (left > 0 && was_retry)
                 .then(|| format!("{left} of its chunks cannot be read, and no replacement was fetched yet"));
             pass = DrainPass {

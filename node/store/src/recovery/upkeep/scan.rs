@@ -75,7 +75,8 @@ fn unlistable(disk: &Disk, error: &anyhow::Error) {
 impl Disks {
     /// Scans a disk, and returns how many chunks it gave back to the node. Blocks.
     pub(super) fn scan(&self, disk: &Disk) -> Result<u64, OpenError> {
-        let (mut strays, mut adopted) = (Vec::new(), 0);
+        let mut strays = Vec::new();
+        let mut adopted = 0;
         let scanned = self.blobs.scan(disk.id, |id, _| {
             match self.db.read_now(|db| placed(db, &id, disk.id))? {
                 RecordedLocation::Here => {}
@@ -103,12 +104,14 @@ impl Disks {
             return Ok(0);
         }
         let locks = self.blobs.lock_all(ids);
-        let (on, references) = (disk.id, self.references.clone());
+        let on = disk.id;
+        let references = self.references.clone();
         // Under the locks: a file that was listed may have been deleted since.
         let files: Vec<_> =
             ids.iter().filter_map(|id| Some((*id, self.blobs.durable_size(id, on)?))).collect();
         let (adopted, stored_meanwhile) = self.db.execute_now(move |db| {
-            let (mut adopted, mut others) = (0, Vec::new());
+            let mut adopted = 0;
+            let mut others = Vec::new();
             for (id, size) in files {
                 if adopt(db, &id, size, on)? { adopted += 1 } else { others.push(id) }
             }
@@ -127,7 +130,8 @@ impl Disks {
         if !disk.state().is_writable() {
             return Ok(());
         }
-        let (_lock, on) = (self.blobs.lock_all(&[id]), disk.id);
+        let _lock = self.blobs.lock_all(&[id]);
+        let on = disk.id;
         // Asked of the writer: the row of a write whose caller has given up may still be waiting for its commit.
         if self.db.execute_now(move |db| placed(db, &id, on))? != RecordedLocation::Elsewhere {
             return Ok(());

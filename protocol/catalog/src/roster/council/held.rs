@@ -113,7 +113,8 @@ impl Council {
                 },
             });
         };
-        let (roster, me) = (held.roster(), &self.config.node);
+        let roster = held.roster();
+        let me = &self.config.node;
         let factor = roster.constants.replication_factor;
         if factor != self.config.replication_factor {
             let own = self.config.replication_factor;

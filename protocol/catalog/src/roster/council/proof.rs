@@ -78,7 +78,8 @@ impl Council {
     /// Marks the database as the latest if the responses so far prove it.
     pub(super) fn prove(&mut self) {
         let Some(held) = self.held.as_ref().filter(|_| !self.proof.proved) else { return };
-        let (roster, me) = (held.roster(), &self.config.node);
+        let roster = held.roster();
+        let me = &self.config.node;
         if self.drawn_here && self.is_bound(roster) || Bug::ReadyWithoutNonces.is_planted() {
             self.proof.proved = true;
         } else if self.proof.outstanding(roster, me) == 0 {

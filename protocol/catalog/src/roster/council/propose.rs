@@ -159,7 +159,8 @@ impl Council {
 
     /// Queues a change for the duration `tries`. It is proposed after a random part of `spread`.
     pub(super) fn queue_change(&mut self, change: Change, spread: Duration, tries: Duration) {
-        let (wanted, until) = (&mut self.proposing.wanted, self.now + tries);
+        let wanted = &mut self.proposing.wanted;
+        let until = self.now + tries;
         if let Some(want) = wanted.get_mut(&change.node)
             && want.change == change
         {
@@ -207,7 +208,8 @@ impl Council {
         }
         self.queue_observed_changes();
         let Some(held) = &self.held else { return Ok(()) };
-        let (roster, presence) = (held.roster(), &self.presence);
+        let roster = held.roster();
+        let presence = &self.presence;
         let named = self.proposing.wanted.keys().copied();
         let removable: BTreeSet<NodeId> =
             named.filter(|node| self.proposing.removes_silent(roster, node)).collect();
@@ -418,7 +420,8 @@ impl Council {
             return not_ready("its database is not the one registered in the roster");
         }
         lost.iter().try_for_each(|node| self.check_gone(*node))?;
-        let (members, survivors) = (roster.members.len(), roster.members.len() - lost.len());
+        let members = roster.members.len();
+        let survivors = roster.members.len() - lost.len();
         let others = roster.members.keys().filter(|id| !lost.contains(id) && self.check_gone(**id).is_ok());
         let down: Vec<&str> = others.map(NodeId::as_str).collect();
         let majority = majority_of_members(roster);

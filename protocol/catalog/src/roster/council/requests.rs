@@ -209,7 +209,8 @@ impl Council {
     /// Sends `Hello` to the members. Their responses prove this database, and keep this node from becoming silent.
     fn send_hellos(&mut self) {
         let Some(held) = &self.held else { return };
-        let (silent, ping) = (self.is_silent(held), self.ping_interval());
+        let silent = self.is_silent(held);
+        let ping = self.ping_interval();
         let pause = |id: &NodeId| {
             let eager = silent || !self.proof.proved && !self.proof.has_agreed(id);
             if eager { RETRY.min(ping) } else { ping }

@@ -104,8 +104,8 @@ impl Overflow {
 
     /// Ends a round. Unless it was `whole`, the counts of the previous round still apply.
     pub fn end_round(&mut self, whole: bool) {
-        let (left_out, given_up) =
-            (std::mem::take(&mut self.left_out_before), std::mem::take(&mut self.given_up_before));
+        let left_out = std::mem::take(&mut self.left_out_before);
+        let given_up = std::mem::take(&mut self.given_up_before);
         let refused = std::mem::take(&mut self.refused_before);
         if !whole {
             self.refused = self.refused.with(refused, u64::max);

@@ -339,7 +339,8 @@ impl RepairQueue {
             chunks.into_iter().for_each(|chunk| self.failed(now, chunk, to));
             return None;
         };
-        let (mut missing, mut single) = (Vec::new(), false);
+        let mut missing = Vec::new();
+        let mut single = false;
         for (chunk, holds) in chunks.into_iter().zip(holds) {
             if holds != Holds::Lacks {
                 self.remove(chunk, to);

@@ -192,7 +192,8 @@ impl Replicator {
             return;
         }
         debug_assert!(releases.known.len() == releases.candidates.len(), "the release queue is out of sync");
-        let (mut chunks, mut bytes) = (Vec::new(), 0);
+        let mut chunks = Vec::new();
+        let mut bytes = 0;
         while chunks.len() < releases.limits.release_batch
             && let Some((chunk, size)) =
                 releases.candidates.pop_front_if(|(_, size)| bytes == 0 || bytes + *size <= MAX_BATCH_BYTES)

@@ -121,7 +121,8 @@ impl Rings {
     }
 
     pub fn handle_roster(&mut self, now: Instant, roster: Roster) -> Change {
-        let (replicas, needed) = (self.replicas(), self.promises_needed());
+        let replicas = self.replicas();
+        let needed = self.promises_needed();
         let is_recoded =
             self.redundancy() != roster.redundancy() || self.keeps_surplus() != roster.keeps_surplus();
         // A member with a new database has lost its disk, or no longer knows what is on it.

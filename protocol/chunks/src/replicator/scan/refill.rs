@@ -110,7 +110,8 @@ impl Replicator {
         if Bug::FullListWaits.is_planted() {
             return;
         }
-        let (any, single) = (self.repair_queue.overflow.any(), self.repair_queue.overflow.any_single());
+        let any = self.repair_queue.overflow.any();
+        let single = self.repair_queue.overflow.any_single();
         // The round must end first. Until then it is unknown which chunks have a single replica.
         if any && !self.refill.is_refilling() && self.rounds.ended && self.survey.is_idle() {
             (self.refill.copies, self.refill.single) = (RefillCursor::Waits(None), single);
@@ -144,7 +145,9 @@ impl Replicator {
         let RefillCursor::Reading(after) = *self.refill.place(list) else { return };
         let mut note = Note::default();
         let place = take_until_full(after, page, |holding| {
-            let (kept, file, mine) = (holding.kept, holding.file, self.rings.is_mine(&holding.chunk));
+            let kept = holding.kept;
+            let file = holding.file;
+            let mine = self.rings.is_mine(&holding.chunk);
             match list {
                 QueueKind::Collection => self.queue_garbage(holding),
                 _ if self.rings.is_striped(holding) => true,

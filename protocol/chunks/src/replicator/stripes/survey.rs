@@ -321,7 +321,8 @@ impl Replicator {
             }
         }
         self.stripes.last_survey += 1;
-        let (sheet, outstanding) = (self.stripes.last_survey, questions.len());
+        let sheet = self.stripes.last_survey;
+        let outstanding = questions.len();
         debug_assert!(outstanding > 0, "a survey without requests would never end");
         for (owner, places) in questions {
             let chunks: Vec<ChunkId> = places.iter().map(|place| subjects[*place].stripe.chunk()).collect();
@@ -410,7 +411,8 @@ impl Replicator {
     /// What this node can do about the stripe of a subject, as a survey has just shown it.
     /// With `fall_back`, it repairs the form that it holds instead of converting the chunk.
     pub(crate) fn judge_stripe(&self, subject: &SurveySubject, stripe: &Stripe, fall_back: bool) -> Verdict {
-        let (me, goal) = (self.config.node, self.rings.redundancy());
+        let me = self.config.node;
+        let goal = self.rings.redundancy();
         let layout = |redundancy| self.rings.layout_with_stand_ins(stripe, redundancy);
         // An upload that is under way may yet give the heir another shard, and would count the two as separate.
         if self.rings.is_leaving()
@@ -425,9 +427,11 @@ impl Replicator {
 
     /// Acts on a round's survey of a stripe: plans a job, settles the local shard or makes it pending, and counts for health.
     fn surveyed_stripe(&mut self, now: Instant, subject: &SurveySubject, note: &mut Note) {
-        let (stripe, me) = (&subject.stripe, self.config.node);
-        let (chunk, margin, verdict) =
-            (stripe.chunk(), stripe.margin(), self.judge_stripe(subject, stripe, false));
+        let stripe = &subject.stripe;
+        let me = self.config.node;
+        let chunk = stripe.chunk();
+        let margin = stripe.margin();
+        let verdict = self.judge_stripe(subject, stripe, false);
         let has_work = self.plan_job(now, subject, margin, &verdict);
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
         if let Some(chunk) = subject.unreadable.filter(|_| margin >= wanted && !verdict.complete.is_empty()) {

@@ -42,7 +42,8 @@ impl Write {
     /// A survivor, unless it is a tombstone.
     pub fn live(version: &Version) -> Option<Self> {
         let content = version.content.clone()?;
-        let (label, Version { dot, created_at, .. }) = (Label::read(&content.attributes), version);
+        let label = Label::read(&content.attributes);
+        let Version { dot, created_at, .. } = version;
         Some(Self {
             dot: *dot,
             stamp: version.stamp(),
@@ -244,7 +245,8 @@ impl Chain {
         let removed = removed.iter().map(|entry| (entry.id, entry.place())).collect();
         let mut entries = with_implied_markers(entries, is_written);
         for at in 1..entries.len() {
-            let (successor, ending) = (entries[at - 1].created_at, entries[at].ending);
+            let successor = entries[at - 1].created_at;
+            let ending = entries[at].ending;
             entries[at].noncurrent_since = Some(ending.map_or(successor, |ending| ending.at));
         }
         Self { entries, removed, kept, repair }

@@ -95,7 +95,8 @@ impl Sweep {
     /// The history of each folder that answers for some, the largest first.
     async fn loads(&mut self, pressure: &Pressure) -> Result<Vec<(Folder, Load)>, Stop> {
         let mut scales = Scales::new(pressure.scope());
-        let (mut walk, mut loads) = (Walk::folder(scales.folder.as_str(), false), BTreeMap::new());
+        let mut walk = Walk::folder(scales.folder.as_str(), false);
+        let mut loads = BTreeMap::new();
         while let Some(timeline) = walk.next(&self.calls).await? {
             self.renew_mandate().await?;
             let Some(payer) = self.payer(pressure, &timeline.name) else { continue };
@@ -130,8 +131,10 @@ impl Sweep {
 
     /// Ends the surplus that a folder answers for, until the report has `goal` bytes.
     async fn thin(&mut self, pressure: &Pressure, folder: &Folder, goal: u64) -> Result<(), Stop> {
-        let (mut walk, mut scales) = (Walk::folder(folder.as_str(), false), Scales::new(pressure.scope()));
-        let (mut surplus, mut freed) = (Vec::new(), self.report.bytes);
+        let mut walk = Walk::folder(folder.as_str(), false);
+        let mut scales = Scales::new(pressure.scope());
+        let mut surplus = Vec::new();
+        let mut freed = self.report.bytes;
         while freed < goal
             && let Some(timeline) = walk.next(&self.calls).await?
         {
@@ -168,7 +171,9 @@ impl Sweep {
             let payer = |sweep: &Self, past: &PastVersion| sweep.payer(pressure, &past.version.name);
             page.retain(|past| payer(self, past).is_some_and(|payer| shares.contains_key(&payer)));
             let mut candidates = self.candidates_among(pressure, &page).await?;
-            let (mut evicted, mut freed, mut horizons) = (Vec::new(), self.report.bytes, BTreeMap::new());
+            let mut evicted = Vec::new();
+            let mut freed = self.report.bytes;
+            let mut horizons = BTreeMap::new();
             for past in &page {
                 if let Some(candidate) = candidates.remove(&past.dot())
                     && let Some(payer) = payer(self, past).filter(|_| freed < goal)
@@ -201,7 +206,8 @@ impl Sweep {
         page: &[PastVersion],
     ) -> Result<BTreeMap<Dot, Candidate>, Stop> {
         let dots: BTreeSet<Dot> = page.iter().map(PastVersion::dot).collect();
-        let (mut scales, mut found) = (Scales::new(pressure.scope()), BTreeMap::new());
+        let mut scales = Scales::new(pressure.scope());
+        let mut found = BTreeMap::new();
         for name in page.iter().map(|past| &past.version.name).collect::<BTreeSet<_>>() {
             let mut walk = Walk::name(name);
             self.report.examined += COST_OF_QUERY;

@@ -36,7 +36,9 @@ pub(super) async fn copy(disk: Layout, chunks: &StoredChunks) -> Result<()> {
 }
 
 async fn copy_from(mut database: OfflineDatabase, chunks: &StoredChunks) -> Result<u64> {
-    let (mut after, mut copied, mut outcome) = (None, 0, Ok(()));
+    let mut after = None;
+    let mut copied = 0;
+    let mut outcome = Ok(());
     loop {
         let page;
         (database, page) = blocking(move || {
