@@ -268,6 +268,17 @@ async fn any_confirms(answers: impl Stream<Item = Option<bool>>) -> Result<bool,
     if answered == needed { Ok(false) } else { Err(ReadError::NoQuorum { answered, needed }) }
 }
 
+/// Asks another member, and returns its encoded answer.
+pub(super) async fn send_question(
+    swarm: &swarm::Handle,
+    node: NodeId,
+    question: impl minicbor::Encode<()>,
+    within: Duration,
+) -> Result<Bytes, swarm::PeerError> {
+    let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
+    swarm.call(node, swarm::Service::Operations, body.into(), within).await
+}
+
 #[cfg(test)]
 mod tests {
     use futures::stream::iter;
@@ -281,15 +292,4 @@ mod tests {
         let unknown = any_confirms(iter([Some(false), None, Some(false)])).await;
         assert!(matches!(unknown, Err(ReadError::NoQuorum { answered: 2, needed: 3 })), "{unknown:?}");
     }
-}
-
-/// Asks another member, and returns its encoded answer.
-pub(super) async fn send_question(
-    swarm: &swarm::Handle,
-    node: NodeId,
-    question: impl minicbor::Encode<()>,
-    within: Duration,
-) -> Result<Bytes, swarm::PeerError> {
-    let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
-    swarm.call(node, swarm::Service::Operations, body.into(), within).await
 }
