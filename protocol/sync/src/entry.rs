@@ -730,6 +730,12 @@ impl Entry {
         self.is_folder() && self.local.is_some() && self.base.is_some() && !self.sent.contains(&None)
     }
 
+    /// Whether the user has put this path on the disk, and no step of this sync has touched it.
+    pub(crate) fn is_new_on_disk(&self) -> bool {
+        let has_steps = !self.sent.is_empty() || self.fetched.is_some() || self.base_before_move.is_some();
+        self.local.as_ref().is_some_and(|local| !local.is_implied) && self.base.is_none() && !has_steps
+    }
+
     /// Whether the local folder is another one than that which was synchronized here.
     pub fn is_replaced_folder(&self) -> bool {
         self.local_folder_id().zip(self.synchronized_folder_id()).is_some_and(|(now, before)| now != before)

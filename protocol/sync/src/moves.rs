@@ -51,6 +51,15 @@ impl Moves {
         }
     }
 
+    /// Notes what the disk has under the name of a folder that was shared since the last read of the feed. Outer folders
+    /// come first.
+    pub fn note_new_share(&mut self, occupant: &Entry) {
+        let goes_with_outer = lineage(&occupant.path).any(|outer| self.in_the_way.contains(outer));
+        if occupant.is_new_on_disk() && !goes_with_outer && !self.awaits_rename(&occupant.path) {
+            self.in_the_way.insert(occupant.path.clone());
+        }
+    }
+
     /// Notes the old and new paths of folders that have moved at once. They may take the targets of earlier moves along.
     pub fn redirect(&mut self, moved: &[(&str, &str)]) {
         for new in self.renamed.values_mut() {

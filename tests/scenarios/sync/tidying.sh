@@ -77,3 +77,11 @@ ben sees anna/ 'rome/film rome/receipt'
 answer apply a
 refuses 'there is no' kepler access anna/rome/
 ok 'a shared folder ends only after a question'
+
+echo 5 | kepler put --quiet - anna/club/list
+kepler access anna/club/ --write ben
+mkdir -p {a,first}/anna/club && echo 6 >a/anna/club/diary && echo 7 >first/anna/club/plan
+once first a
+ben sees anna/ 'club/list club/plan'
+holds a/anna/club\ \(conflict*/diary 6
+ok 'only a first sync merges a local folder into one that was shared meanwhile'

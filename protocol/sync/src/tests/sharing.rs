@@ -53,3 +53,15 @@ fn only_a_folder_without_local_changes_is_a_copy() {
         assert_eq!(unchanged_copies(&entries, &moves()).len(), copies, "{sides:?}");
     }
 }
+
+#[test]
+fn only_a_folder_that_was_never_sent_makes_way_for_a_new_share() {
+    let mut moves = Moves::default();
+    let mut sent = folder_entry("sent/", None, Some("1"));
+    sent.begin(Step::Upload);
+    moves.note_new_share(&sent);
+    moves.note_new_share(&folder_entry("known/", Some("2"), Some("2")));
+    moves.note_new_share(&folder_entry("new/", None, Some("3")));
+    moves.note_new_share(&folder_entry("new/inner/", None, Some("4")));
+    assert_eq!(Vec::from_iter(moves.in_the_way), ["new/"]);
+}

@@ -1,6 +1,6 @@
 //! Takes what a page of the feed says of whole folders into the state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use kepler_protocol::api::ChangePage;
@@ -79,9 +79,30 @@ pub(super) fn note(
         let renames: Vec<_> = renames.iter().filter_map(|(from, to)| paths(prefix, from, to)).collect();
         renames.iter().try_for_each(|(from, to)| rules.follow_stored(from, to, true))?;
         note_shared_renames(state, scope, &renames, &mut moves)?;
+        note_new_shares(state, prefix, page, &mut moves)?;
+        state.set(SHARED_FOLDERS, &page.shared_folders)?;
+    } else if !page.names.more && known_shares(state)?.is_none() {
         state.set(SHARED_FOLDERS, &page.shared_folders)?;
     }
     save(state, &moves)
+}
+
+/// `None` before the first read of the feed, and in a state of an earlier release.
+fn known_shares(state: &State) -> Result<Option<BTreeMap<String, Name>>> {
+    state.get(SHARED_FOLDERS)
+}
+
+/// No folder is new to a first sync, which merges both sides.
+fn note_new_shares(state: &State, prefix: &str, page: &ChangePage, moves: &mut Moves) -> Result<()> {
+    let Some(known) = known_shares(state)? else { return Ok(()) };
+    let new = page.shared_folders.iter().filter(|(id, _)| !known.contains_key(*id));
+    let paths: BTreeSet<&str> = new.filter_map(|(_, name)| name.as_str().strip_prefix(prefix)).collect();
+    for path in paths {
+        if !path.is_empty() && state.synchronized_names(path)? == 0 {
+            moves.note_new_share(&state.entry(path)?);
+        }
+    }
+    Ok(())
 }
 
 fn note_shared_renames(
@@ -108,7 +129,7 @@ fn note_shared_renames(
 
 /// The old and the new names of the shared folders that were renamed since the last page.
 fn shared_renames(state: &State, page: &ChangePage) -> Result<Vec<(Name, Name)>> {
-    let known: BTreeMap<String, Name> = state.get(SHARED_FOLDERS)?.unwrap_or_default();
+    let known = known_shares(state)?.unwrap_or_default();
     let names = known.into_iter().filter_map(|(id, old)| Some((old, page.shared_folders.get(&id)?.clone())));
     Ok(names.filter(|(old, new)| old != new).collect())
 }
