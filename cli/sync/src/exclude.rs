@@ -20,9 +20,9 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization as _;
 
-pub use self::copies::RuleCopy;
+pub use self::copies::{RuleCopy, renamed_patterns};
 use crate::flags::RuleArg;
-use crate::ignore_files::{IgnoreFiles, is_metadata};
+use crate::ignore_files::{FormerName, IgnoreFiles, is_metadata};
 
 const MAX_RULES: usize = 10_000;
 
@@ -133,8 +133,12 @@ impl Filter {
             && self.ignore_files.as_ref().is_none_or(|files| files.decide(path, false).is_none())
     }
 
+    pub fn former_names(&self) -> Vec<FormerName> {
+        self.ignore_files.iter().flat_map(|files| files.former_names()).collect()
+    }
+
     /// The folder whose ignore file has a rule that leaves `path` out.
-    pub fn ignoring_folder<'p>(&self, path: &'p str) -> Option<&'p str> {
+    pub fn ignoring_folder(&self, path: &str) -> Option<String> {
         let decision = self.ignore_files.as_ref()?.decide(path.trim_end_matches('/'), path.ends_with('/'));
         decision.and_then(|(folder, is_ignored)| is_ignored.then_some(folder))
     }

@@ -2,6 +2,8 @@
 //!
 //! The walk reads a folder's file before it looks at the folder's names, so a scan never uses outdated rules.
 
+mod former_names;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -10,6 +12,8 @@ use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use kepler_local::platform::files;
 use kepler_protocol::typed;
 use parking_lot::RwLock;
+
+pub use self::former_names::{FormerName, MAX_FORMER_NAMES};
 
 /// The name of a file with rules.
 pub const NAME: &str = ".keplerignore";
@@ -65,6 +69,7 @@ System Volume Information/
 pub struct IgnoreFiles {
     /// By their folders, each with its slash. The top's is empty.
     by_folder: RwLock<BTreeMap<String, IgnoreFile>>,
+    former_names: RwLock<Vec<FormerName>>,
     clutter: Gitignore,
     skips_clutter: bool,
 }
@@ -96,7 +101,12 @@ impl IgnoreFiles {
     /// No rules yet, other than the built-in ones for clutter.
     pub fn new(skips_clutter: bool) -> Self {
         let clutter = if skips_clutter { CLUTTER } else { "" };
-        Self { by_folder: RwLock::default(), clutter: IgnoreFile::parse(clutter.into()).rules, skips_clutter }
+        Self {
+            by_folder: RwLock::default(),
+            former_names: RwLock::default(),
+            clutter: IgnoreFile::parse(clutter.into()).rules,
+            skips_clutter,
+        }
     }
 
     /// Whether `path` is ignored, given that its folder is not. The innermost file with a matching rule decides. The files
@@ -112,13 +122,28 @@ impl IgnoreFiles {
         }
     }
 
-    /// The folder of the innermost file with a rule for `path`, and whether that rule ignores it.
-    pub fn decide<'p>(&self, path: &'p str, is_folder: bool) -> Option<(&'p str, bool)> {
+    /// The folder of the innermost file with a rule for `path`, and whether that rule ignores it. What is ignored under a
+    /// former name stays so, unless a file in the renamed folder decides.
+    pub fn decide(&self, path: &str, is_folder: bool) -> Option<(String, bool)> {
+        let present = self.decide_from(path, path, is_folder);
+        for name in self.former_names.read().iter() {
+            let is_decided = present
+                .as_ref()
+                .is_some_and(|(folder, is_ignored)| *is_ignored || folder.starts_with(&name.to));
+            if !is_decided && let Some(folder) = self.formerly_ignoring_folder(name, path, is_folder) {
+                return Some((folder, true));
+            }
+        }
+        present
+    }
+
+    /// Asks only the files in the folders on the way to `head`, with which `path` begins.
+    fn decide_from(&self, head: &str, path: &str, is_folder: bool) -> Option<(String, bool)> {
         let by_folder = self.by_folder.read();
-        path.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]).find_map(|start| {
+        head.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]).find_map(|start| {
             let (folder, inside) = path.split_at(start);
             let found = by_folder.get(folder)?.rules.matched(inside, is_folder);
-            (!found.is_none()).then(|| (folder, found.is_ignore()))
+            (!found.is_none()).then(|| (folder.to_owned(), found.is_ignore()))
         })
     }
 
@@ -222,6 +247,24 @@ mod tests {
         assert_eq!(IgnoreFile::parse(CLUTTER.into()).problem, None);
         files.enter("", Path::new(""), |_| false)?;
         assert!(!files.ignores("x.log", false) && !files.ignores("a/top", false));
+        Ok(())
+    }
+
+    #[test]
+    fn a_path_stays_ignored_through_renames_until_its_rule_is_dropped() -> anyhow::Result<()> {
+        let files = IgnoreFiles::new(false);
+        enter(&files, "", "!key\na/b/key\n")?;
+        assert!(files.has_rule_for("a/", "x/a/", false) && !files.has_rule_for("x/", "y/", false));
+        let name = FormerName { from: "a/".to_owned(), to: "c/".to_owned(), is_whole: false };
+        assert!(files.set_former_names(vec![name.clone(); MAX_FORMER_NAMES + 1]).is_err());
+        files.set_former_names(vec![name])?;
+        for (from, to, key) in [("c/", "d/", "d/b/key"), ("d/b/", "e/", "e/key"), ("e/", "e/e/", "e/e/key")] {
+            files.set_former_names(files.former_names_after(from, to))?;
+            assert!(files.ignores(key, false) && !files.ignores(&format!("{key}s"), false), "{key}");
+            assert_eq!(files.former_names_after(from, to), files.former_names());
+        }
+        enter(&files, "", "")?;
+        assert!(!files.ignores("e/e/key", false));
         Ok(())
     }
 

@@ -74,7 +74,9 @@ impl Config {
         home.has_state()?;
         let settings = Settings::load(&home)?;
         let mut filter = Filter::of(self.rules.as_ref().unwrap_or(&settings.rules))?;
-        filter.ignore_files = Some(Arc::new(IgnoreFiles::new(settings.skips_clutter)));
+        let ignore_files = IgnoreFiles::new(settings.skips_clutter);
+        ignore_files.set_former_names(settings.former_names)?;
+        filter.ignore_files = Some(Arc::new(ignore_files));
         let filter = without_own_files(filter, &home.root)?;
         filter.set_copies(settings.rule_copies)?;
         Ok(Self { filter, ..self.clone() })

@@ -85,3 +85,17 @@ once first a
 ben sees anna/ 'club/list club/plan'
 holds a/anna/club\ \(conflict*/diary 6
 ok 'only a first sync merges a local folder into one that was shared meanwhile'
+
+printf '/club/own/\n*.env\n' >a/anna/.keplerignore && echo /anna/club/mine >b/.keplerignore
+mkdir a/anna/{club/own,app} && echo secret | tee a/anna/club/own/key >a/anna/app/a.env
+once a
+ben once b
+mv a/anna/club a/anna/team && mv a/anna/app a/shared/ && once a a
+echo secret >b/anna/club/mine && rm b/anna/club/plan && echo 8 >b/anna/club/list
+ben once b b
+once a
+sees anna/team/ list
+sees shared/app/ ''
+holds a/anna/team/list 8
+holds b/anna/team/mine secret
+ok 'what an ignore file hid stays hidden after a rename on either side'

@@ -84,7 +84,7 @@ impl Filter {
 }
 
 /// The patterns that match in the folder `to` what `pattern` matches only in `from`.
-fn renamed_patterns(pattern: &str, from: &str, to: &str, is_shared: bool) -> Vec<String> {
+pub fn renamed_patterns(pattern: &str, from: &str, to: &str, is_shared: bool) -> Vec<String> {
     let path = pattern.trim_end_matches('/');
     let mut patterns = Vec::new();
     for end in path.match_indices('/').map(|(at, _)| at).chain([path.len()]) {

@@ -80,6 +80,8 @@ pub struct Session<'a> {
     kept_folders: Vec<String>,
     /// How many copies of rules the user knows of.
     reported_copies: usize,
+    /// The same for the former names of folders.
+    reported_names: usize,
     started_at: UnixMillis,
     progress: Progress,
     pub new_conflicts: Conflicts,
@@ -107,6 +109,7 @@ impl<'a> Session<'a> {
             protected_folders: Vec::new(),
             kept_folders: Vec::new(),
             reported_copies: config.filter.copies().len(),
+            reported_names: config.filter.former_names().len(),
             started_at: SystemTime::now().into(),
             progress: Progress::default(),
             new_conflicts: Conflicts::default(),
@@ -267,6 +270,11 @@ impl<'a> Session<'a> {
             step_lines::copied_rule(copy, report);
             self.reported_copies += 1;
         }
+        let former_names = self.config.filter.former_names();
+        for name in former_names.iter().skip(self.reported_names) {
+            step_lines::former_name(name, report);
+        }
+        self.reported_names = former_names.len();
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
         await_ignore_files(&entries, &mut actions, &running);

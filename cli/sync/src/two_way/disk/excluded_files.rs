@@ -6,12 +6,13 @@ use std::path::Path;
 
 use kepler_local::platform::names;
 
-use crate::ignore_files::NAME;
+use crate::ignore_files::{FormerName, IgnoreFiles, NAME};
 use crate::two_way::Config;
 
 /// Whether a rule would stop matching a file if the folder `from` were renamed to `to`.
 pub fn by_rename(root: &Path, config: &Config, from: &str, to: &str) -> io::Result<bool> {
-    any_excluded(root, config, from, |path| {
+    let is_excluded = |path: &str| config.filter.excludes(path.as_bytes());
+    any_excluded(root, from, is_excluded, |path| {
         let has_own_rule = config.filter.ignoring_folder(path).is_some_and(|folder| folder.starts_with(from));
         !has_own_rule && !config.excludes(&format!("{to}{}", &path[from.len()..]))
     })
@@ -20,14 +21,29 @@ pub fn by_rename(root: &Path, config: &Config, from: &str, to: &str) -> io::Resu
 /// Whether the ignore file at `path` hides anything.
 pub fn by_deleting(root: &Path, config: &Config, path: &str) -> io::Result<bool> {
     let folder = path.trim_end_matches(NAME);
-    any_excluded(root, config, folder, |path| config.filter.ignoring_folder(path) == Some(folder))
+    let is_excluded = |path: &str| config.filter.excludes(path.as_bytes());
+    any_excluded(root, folder, is_excluded, |path| {
+        config.filter.ignoring_folder(path).as_deref() == Some(folder)
+    })
+}
+
+/// Whether a folder may hold a path that only its former name hides. The disk may have it under either name.
+pub fn by_forgetting(root: &Path, files: &IgnoreFiles, name: &FormerName) -> bool {
+    [&name.from, &name.to].into_iter().any(|top| {
+        let renamed = |path: &str| format!("{}{}", name.to, path[top.len()..].trim_end_matches('/'));
+        let was_ignored =
+            |path: &str| files.formerly_ignoring_folder(name, &renamed(path), path.ends_with('/')).is_some();
+        let is_exposed = |path: &str| !files.ignores_by_present_name(&renamed(path), path.ends_with('/'));
+        let is_there = names::below(root, top.as_bytes()).is_ok_and(|place| place.is_dir());
+        is_there && any_excluded(root, top, was_ignored, is_exposed).unwrap_or(true)
+    })
 }
 
 /// Whether one of the outermost excluded paths below `top` is meant.
 fn any_excluded(
     root: &Path,
-    config: &Config,
     top: &str,
+    is_excluded: impl Fn(&str) -> bool,
     is_meant: impl Fn(&str) -> bool,
 ) -> io::Result<bool> {
     let mut folders = vec![top.to_owned()];
@@ -38,7 +54,7 @@ fn any_excluded(
             let Some(name) = names::stored_path(Path::new(&found.file_name())) else { continue };
             let is_folder = found.file_type()?.is_dir();
             let path = format!("{folder}{name}{}", if is_folder { "/" } else { "" });
-            if !config.filter.excludes(path.as_bytes()) {
+            if !is_excluded(&path) {
                 folders.extend(is_folder.then_some(path));
             } else if is_meant(&path) {
                 return Ok(true);

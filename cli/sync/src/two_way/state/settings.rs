@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::home::Home;
 use super::{FOLDER, State};
 use crate::exclude::{Pattern, RuleCopy};
+use crate::ignore_files::FormerName;
 use crate::two_way::Config;
 
 const FILE: &str = "settings.json";
@@ -36,6 +37,8 @@ pub struct Settings {
     /// Kept apart from `rules`, which scripts and installed syncs give again with the old names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rule_copies: Vec<RuleCopy>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_names: Vec<FormerName>,
     /// False for folders of earlier releases, which go on synchronizing such files.
     pub skips_clutter: bool,
 }

@@ -7,6 +7,7 @@ use kepler_terminal::report::Report;
 use serde_json::json;
 
 use crate::exclude::RuleCopy;
+use crate::ignore_files::FormerName;
 
 pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<()> {
     let name = &task.entry.path;
@@ -71,6 +72,12 @@ pub fn copied_rule(RuleCopy { original, pattern }: &RuleCopy, report: &Report<'_
         "a folder was renamed, so the rule for {:?} now also applies to {pattern:?}",
         original.pattern
     );
+    report.warn(&json!({ "type": "problem", "message": text }), &text);
+}
+
+pub fn former_name(FormerName { from, to, .. }: &FormerName, report: &Report<'_>) {
+    let text =
+        format!("a folder was renamed, so what a .keplerignore hides in {from} is also hidden in {to}");
     report.warn(&json!({ "type": "problem", "message": text }), &text);
 }
 

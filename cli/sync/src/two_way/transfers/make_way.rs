@@ -21,10 +21,11 @@ pub fn make_way(disk: &Disk<'_>, config: &Config, folder: &str) -> Result<Option
     let aside = match place.folder.remove_folder(&place.name) {
         Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {
             let aside = format!("{}/", config.own_conflict_path(folder.trim_end_matches('/')));
+            let rules = RuleFollower { filter: &config.filter, home: disk.home, hints: disk.hints };
+            rules.follow_ignore_files(folder, &aside, false)?;
             let afterwards = Config { filter: config.filter.after_rename(folder, &aside)?, ..config.clone() };
             let exposes = excluded_files::by_rename(&disk.home.root, &afterwards, folder, &aside)?;
             ensure!(!exposes, "an excluded file in it would no longer be excluded");
-            let rules = RuleFollower { filter: &config.filter, home: disk.home, hints: disk.hints };
             rules.follow_local(folder, &aside)?;
             place.move_to(&disk.place(&aside)?)?;
             disk.hints.add(&aside);
