@@ -45,3 +45,14 @@ refuses 'saved too often' kepler mv --force shared/letter shared/inbox
 admin kepler rm --purge --keep-current shared/inbox
 eventually once a
 ok 'a busy file is refused by name, keeps its history, and blocks no other file'
+
+ben_key=$(new_member ben)
+ben() { KEPLER_TOKEN=$ben_key "$@"; }
+admin kepler rm --purge --deleted -rf anna
+head -c 950000 /dev/urandom | kepler put --quiet - anna/club/film
+kepler access anna/club/ --write ben
+ben once b
+head -c 200000 /dev/urandom >b/anna/club/clip && rm b/anna/club/film
+ben once b
+[ "$(stored anna/club/)" = anna/club/clip ]
+ok "a member's delete makes room in a quota that he may not read"

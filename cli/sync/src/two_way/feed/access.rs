@@ -85,6 +85,18 @@ impl Scope {
         self.parts.iter()
     }
 
+    /// The outermost folder around `path` that the key may list.
+    pub fn outermost_folder(&self, path: &str) -> Option<&str> {
+        if self.digest.is_none() {
+            return Some("");
+        }
+        self.parts
+            .iter()
+            .map(String::as_str)
+            .filter(|part| part.ends_with('/') && path.starts_with(part))
+            .min()
+    }
+
     /// Whether the key may list this path. Of any other, the store's state is unknown.
     pub fn contains(&self, path: &str) -> bool {
         let covers = |part: &String| path == part || part.ends_with('/') && path.starts_with(part);

@@ -10,6 +10,7 @@ use kepler_sync::{Entry, FullQuotas, QuotaRoom};
 
 use super::Session;
 use crate::two_way::disk::stamp::Inodes;
+use crate::two_way::feed::stored_scope;
 
 impl Session<'_> {
     /// Reads the quotas if one has refused a file, or may have done so in an earlier run.
@@ -57,7 +58,18 @@ impl Session<'_> {
         }
         let renamed = entries.iter().filter(|entry| inodes.has_file_of(entry.last_stamp()));
         let renamed = renamed.map(|entry| entry.path.clone()).collect();
-        Ok(Some(FullQuotas { quotas: self.work.quotas.clone(), refused, renamed }))
+        Ok(Some(FullQuotas { quotas: self.with_hidden_quotas(&refused)?, refused, renamed }))
+    }
+
+    /// A quota that the key may not read covers all of the readable folder around a refused file. It counts as just full.
+    fn with_hidden_quotas(&self, refused: &BTreeSet<String>) -> Result<Vec<QuotaRoom>> {
+        let scope = stored_scope(&self.folder.state)?;
+        let files = refused.iter().filter(|path| self.failed.is_over_hidden_quota(path));
+        let folders: BTreeSet<&str> = files.filter_map(|path| scope.outermost_folder(path)).collect();
+        let mut quotas = self.work.quotas.clone();
+        quotas.extend(folders.into_iter().map(|folder| QuotaRoom { folder: folder.to_owned(), free: 0 }));
+        quotas.sort_by(|one, other| one.folder.cmp(&other.folder));
+        Ok(quotas)
     }
 }
 

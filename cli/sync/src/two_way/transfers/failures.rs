@@ -69,6 +69,13 @@ impl Failures {
         self.by_path.get(path).is_some_and(|failed| matches!(failed.room_refusal, Some((Limit::Quota(_), _))))
     }
 
+    /// Whether the key may not read that quota, and no room was made since.
+    pub fn is_over_hidden_quota(&self, path: &str) -> bool {
+        self.by_path.get(path).is_some_and(|failed| {
+            !failed.is_due && matches!(failed.room_refusal, Some((Limit::Quota(None), _)))
+        })
+    }
+
     /// Has all steps tried again, but only a few of the files that wait for room.
     pub fn retry(&mut self) {
         self.by_path.retain(|_, failed| failed.room_refusal.is_some());
