@@ -80,7 +80,8 @@ impl Task {
         if self.step != Step::Download {
             return self.step == Step::Upload;
         }
-        let mtime = self.entry.remote.as_ref().and_then(|remote| remote.mtime.as_deref());
+        let dated = self.entry.remote.as_ref().filter(|remote| !remote.is_undated);
+        let mtime = dated.and_then(|remote| remote.mtime.as_deref());
         let Some(Ok(modified)) = mtime.map(str::parse::<UnixMillis>) else { return false };
         u128::from(now.0.abs_diff(modified.0)) <= DELETION_WINDOW.as_millis()
     }

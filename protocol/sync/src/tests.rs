@@ -33,6 +33,7 @@ fn remote(content: &Content, version: u64) -> Remote {
         content: content.clone(),
         mode: None,
         mtime: None,
+        is_undated: false,
         version: version.to_string(),
         has_conflicts: false,
     }

@@ -74,6 +74,9 @@ pub struct Remote {
     pub mode: Option<u32>,
     /// The modification time for a download, in RFC 3339.
     pub mtime: Option<String>,
+    /// Whether that is only the time of the upload, since the writer recorded none.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_undated: bool,
     /// Version token.
     pub version: String,
     /// Whether concurrent versions survive beside it.

@@ -99,3 +99,10 @@ sees shared/app/ ''
 holds a/anna/team/list 8
 holds b/anna/team/mine secret
 ok 'what an ignore file hid stays hidden after a rename on either side'
+
+for number in {1..20}; do api "/v1/files/shared/scans/$number" --request PUT --data "scan $number" >/dev/null; done
+ben once b
+rm -r b/shared/scans
+ben refuses '20 in the store' once b
+ben answer keep b
+ok 'files without a modification time do not count as temporary'

@@ -157,6 +157,7 @@ mod tests {
                 content,
                 mode: None,
                 mtime: None,
+                is_undated: false,
                 version: "1".to_owned(),
                 has_conflicts: false,
             });

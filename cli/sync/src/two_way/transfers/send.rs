@@ -72,7 +72,14 @@ impl Sender<'_> {
             }
             other => other.clone(),
         };
-        Ok(Outcome::Stored(Remote { content, mode, mtime: None, version, has_conflicts: false }))
+        Ok(Outcome::Stored(Remote {
+            content,
+            mode,
+            mtime: None,
+            is_undated: false,
+            version,
+            has_conflicts: false,
+        }))
     }
 
     pub async fn rename(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
