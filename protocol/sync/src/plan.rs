@@ -13,6 +13,7 @@ use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, find, lineage, overlap, renames_by_files, renames_by_id, within};
 use crate::moves::Moves;
 use crate::planted::Bug;
+use crate::room::deletes_before_moves;
 use crate::sharing::{SharingHold, changed_folders, misleads_members};
 use crate::successors::Successors;
 use crate::trees::{Content, Trust};
@@ -147,8 +148,13 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     await_vacated_names(entries, &mut steps);
+    let early_deletes = deletes_before_moves(entries, &steps, folder, moves);
+    for at in early_deletes.iter().filter_map(|path| find(entries, path)) {
+        steps[at] = Some(Step::DeleteRemote);
+    }
     let mut actions = order(entries, &steps, folder);
-    let held = successors.hold(entries, folder, moves);
+    let mut held = successors.hold(entries, folder, moves);
+    held.retain(|path| !early_deletes.contains(path));
     actions.retain(|action| {
         let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
         !(is_delete && held.contains(entries[action.entry].path.as_str()))

@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 
 use crate::context::Folder;
-use crate::entry::Entry;
+use crate::entry::{Entry, Step};
+use crate::folders::within;
+use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::trees::Content;
 
@@ -24,9 +26,9 @@ pub struct QuotaRoom {
 pub struct FullQuotas {
     /// Sorted by folder.
     pub quotas: Vec<QuotaRoom>,
-    /// The files that one of them has refused for their size.
+    /// The files that one of them has refused for their size, and the new paths of such folders.
     pub refused: BTreeSet<String>,
-    /// The deleted paths whose inode an unsent file has.
+    /// The deleted paths whose inode an unsent file has, or that have moved with a refused folder.
     pub renamed: BTreeSet<String>,
 }
 
@@ -85,6 +87,32 @@ pub(crate) fn deletes_to_release<'a>(
         });
     }
     going
+}
+
+/// The files that the user has deleted from folders whose move a quota refuses. The move may fit without them.
+pub(crate) fn deletes_before_moves<'a>(
+    entries: &'a [Entry],
+    steps: &[Option<Step>],
+    folder: &Folder<'_>,
+    moves: &Moves,
+) -> BTreeSet<&'a str> {
+    let Some(full) = folder.full_quotas else { return BTreeSet::new() };
+    // A file that could not be read may be the successor of any of them.
+    if folder.unsent.iter().any(|file| file.local.is_none()) {
+        return BTreeSet::new();
+    }
+    let mut deletes: Vec<&Entry> = Vec::new();
+    for (new, step) in entries.iter().zip(steps) {
+        if let Some(Step::MoveFolder { from }) = *step
+            && full.refused.contains(&new.path)
+            && !moves.has_shared(&entries[from].path)
+        {
+            deletes.extend(&entries[within(entries, from)]);
+        }
+    }
+    deletes.retain(|entry| growth(entry) < 0 && entry.step() == Some(Step::DeleteRemote));
+    remove_predecessors(&mut deletes, entries, folder, full);
+    deletes.into_iter().map(|entry| entry.path.as_str()).collect()
 }
 
 fn remove_predecessors(deletes: &mut Vec<&Entry>, entries: &[Entry], folder: &Folder<'_>, full: &FullQuotas) {

@@ -56,3 +56,13 @@ head -c 200000 /dev/urandom >b/anna/club/clip && rm b/anna/club/film
 ben once b
 [ "$(stored anna/club/)" = anna/club/clip ]
 ok "a member's delete makes room in a quota that he may not read"
+
+mkdir -p b/ben/trip && head -c 900000 /dev/urandom >b/ben/trip/video && echo plan >b/ben/trip/plan
+ben once b
+mv b/ben/trip b/anna/club/
+ben refuses quota once b
+[ "$(ben stored ben/)" = 'ben/trip/plan ben/trip/video' ]
+rm b/anna/club/trip/video
+ben once b
+[ "$(stored anna/club/trip/)" = anna/club/trip/plan ]
+ok 'a folder that did not fit is moved once its large file is deleted'

@@ -39,7 +39,9 @@ impl Session<'_> {
         running: &[Entry],
     ) -> Result<Option<FullQuotas>> {
         let failed = unsent.iter().map(|file| &file.path);
-        let refused: BTreeSet<_> = failed.filter(|path| self.failed.is_over_quota(path)).cloned().collect();
+        let mut refused: BTreeSet<_> =
+            failed.filter(|path| self.failed.is_over_quota(path)).cloned().collect();
+        refused.extend(self.failed.moves_over_quota().map(|(_, to)| to.clone()));
         if refused.is_empty() || entries.iter().all(|entry| entry.local.is_some()) {
             return Ok(None);
         }
@@ -57,7 +59,13 @@ impl Session<'_> {
             }
         }
         let renamed = entries.iter().filter(|entry| inodes.has_file_of(entry.last_stamp()));
-        let renamed = renamed.map(|entry| entry.path.clone()).collect();
+        let mut renamed: BTreeSet<_> = renamed.map(|entry| entry.path.clone()).collect();
+        for (from, to) in self.failed.moves_over_quota() {
+            // A scan may have skipped the file under its new name.
+            let inside = entries.iter().filter_map(|entry| entry.path.strip_prefix(from));
+            let moved = inside.filter(|rest| disk.check_absent(&format!("{to}{rest}")).is_err());
+            renamed.extend(moved.map(|rest| format!("{from}{rest}")));
+        }
         Ok(Some(FullQuotas { quotas: self.with_hidden_quotas(&refused)?, refused, renamed }))
     }
 

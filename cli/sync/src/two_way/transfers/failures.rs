@@ -23,6 +23,8 @@ pub struct Failures {
     refused_moves: BTreeSet<String>,
     /// When the last local file or folder was deleted.
     deleted_at: Option<Instant>,
+    /// Whether room was made in the store since the last plan.
+    has_freed_room: bool,
     awaiting_room: BTreeMap<Limit, RoomQueue>,
 }
 
@@ -31,6 +33,7 @@ struct FailedStep {
     message: String,
     /// The old path, if the step is the move of a folder.
     unmoved_folder: Option<String>,
+    is_move_over_quota: bool,
     is_name_taken: bool,
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
@@ -89,6 +92,7 @@ impl Failures {
             return;
         }
         let Ok(freed) = u64::try_from(-growth(task.from.as_ref().unwrap_or(&task.entry))) else { return };
+        self.has_freed_room |= freed > 0;
         let quotas = self.awaiting_room.iter_mut().filter(|(limit, _)| matches!(limit, Limit::Quota(_)));
         let next = quotas.flat_map(|(_, queue)| queue.take_for(freed)).collect();
         self.make_due(next);
@@ -125,6 +129,12 @@ impl Failures {
         self.by_path.iter().filter_map(|(to, failed)| Some([failed.unmoved_folder.as_ref()?, to])).flatten()
     }
 
+    /// The old and the new paths of the folders whose move a quota has refused.
+    pub fn moves_over_quota(&self) -> impl Iterator<Item = (&String, &String)> {
+        let refused = self.by_path.iter().filter(|(_, failed)| failed.is_move_over_quota);
+        refused.filter_map(|(to, failed)| Some((failed.unmoved_folder.as_ref()?, to)))
+    }
+
     pub fn has_refused_move(&self, folder: &str) -> bool {
         self.refused_moves.contains(folder)
     }
@@ -132,6 +142,10 @@ impl Failures {
     /// Removes the actions that have failed before, and forgets the failures that are no longer planned.
     pub fn filter(&mut self, entries: &[Entry], actions: &mut Vec<Action>, busy: &Busy) {
         self.refused_moves.retain(|folder| entries.binary_search_by(|entry| entry.path.cmp(folder)).is_ok());
+        if std::mem::take(&mut self.has_freed_room) {
+            let folders = self.moves_over_quota().map(|(_, to)| to.clone()).collect();
+            self.make_due(folders);
+        }
         let mut before = std::mem::take(&mut self.by_path);
         self.by_path.extend(before.extract_if(.., |path, _| busy.covers(path)));
         actions.retain(|action| {
@@ -201,6 +215,7 @@ impl Failures {
             room_refusal,
             attempt: attempt(&task.entry, task.step),
             message,
+            is_move_over_quota: unmoved_folder.is_some() && matches!(Limit::of(error), Some(Limit::Quota(_))),
             unmoved_folder,
             is_name_taken,
             is_refused: matches!(error.status(), Some(403 | 507)),
