@@ -45,6 +45,12 @@ impl Successors {
         self.deletes.keys()
     }
 
+    /// Those that were pending when this new file first failed.
+    pub fn deletes_waiting_for(&self, file: &str) -> Vec<&String> {
+        let failed_in = self.unsent.get(file).copied().unwrap_or_default();
+        self.deletes.iter().filter(|(_, since)| **since < failed_in).map(|(path, _)| path).collect()
+    }
+
     /// Returns the paths that may not be deleted yet, with the folders above them.
     pub(crate) fn hold(&mut self, entries: &[Entry], folder: &Folder<'_>, moves: &Moves) -> BTreeSet<&str> {
         if Bug::DeletesBeforeSuccessor.is_planted() {

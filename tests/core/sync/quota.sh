@@ -13,7 +13,7 @@ head -c 2950000 /dev/urandom >a/anna/film
 once a
 mv a/anna/film a/anna/cut && echo credits >>a/anna/cut
 head -c 2000000 /dev/urandom | split --bytes 100000 - a/anna/photo
-refuses quota once a
+refuses 'keeps 1 file that you deleted until anna/cut is sent' once a
 [ "$(stored anna/)" = anna/film ]
 ok 'a file that was renamed and edited is not deleted to make room'
 

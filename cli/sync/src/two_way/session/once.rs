@@ -7,6 +7,7 @@ use anyhow::{Result, anyhow};
 use kepler_requests::{Cause, Client};
 use kepler_terminal::output::{Output, literal};
 use kepler_terminal::report::Report;
+use serde_json::json;
 
 use super::Session;
 use super::locked_folder::Folder;
@@ -51,6 +52,9 @@ pub fn report_problems(session: &Session<'_>, report: &mut Report<'_>) -> Result
         report.line(&change, |_| format!("left out {}: {reason}", literal(name)))?;
     }
     session.failures().for_each(|(name, why)| report.failed(&anyhow!("{why}").context(name.to_owned())));
+    if let Some(text) = session.describe_held_deletes()? {
+        report.warn(&json!({ "type": "problem", "message": text }), &text);
+    }
     Ok(())
 }
 

@@ -7,10 +7,11 @@ use kepler_protocol::api::endpoint::ListQuotas;
 use kepler_protocol::quota::Quota;
 use kepler_requests::{Client, ErrorExt as _};
 use kepler_sync::{Entry, FullQuotas, QuotaRoom};
+use kepler_terminal::output::count;
 
 use super::Session;
 use crate::two_way::disk::stamp::Inodes;
-use crate::two_way::feed::stored_scope;
+use crate::two_way::feed::{quoted, stored_scope};
 
 impl Session<'_> {
     /// Reads the quotas if one has refused a file, or may have done so in an earlier run.
@@ -29,6 +30,26 @@ impl Session<'_> {
         };
         self.work.quotas = quotas.iter().filter_map(|quota| room_of(quota, &self.config.prefix)).collect();
         Ok(())
+    }
+
+    /// A quota's refusal advises deleting files. This says why those that the user has deleted have made no room.
+    pub(super) fn describe_held_deletes(&self) -> Result<Option<String>> {
+        let unmoved: Vec<_> = self.failed.unmoved_folders().collect();
+        for file in self.successors.unsent().filter(|path| self.failed.is_over_quota(path)) {
+            let mut deletes = self.successors.deletes_waiting_for(file);
+            deletes.retain(|path| !unmoved.iter().any(|folder| path.starts_with(*folder)));
+            if let Some(first) = deletes.first()
+                && self.folder.state.entry(file)?.base_version().is_none()
+            {
+                let files = count(deletes.len() as u64, "file");
+                let name = quoted(&format!("{}{first}", self.config.prefix));
+                return Ok(Some(format!(
+                    "the store keeps {files} that you deleted until {file} is sent, in case that is a renamed one: \
+                     to make room now, delete there too, as with `kepler rm {name}`"
+                )));
+            }
+        }
+        Ok(None)
     }
 
     /// `None` also while a new file is not read yet, since it may be the successor of any deleted one.
