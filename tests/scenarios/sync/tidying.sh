@@ -39,7 +39,8 @@ if kepler ls -r anna | grep /key; then fail 'an excluded file was sent'; fi
 ben sees anna/ papers/ticket
 ben once b
 mv b/anna/papers b/ben/ && mkdir b/anna/papers && echo 4 >b/anna/papers/note
-ben refuses 'replaced the shared folder' once b
+if said=$(ben once b 2>&1); then fail 'no question was asked'; fi
+[[ $said == *'replaced the shared folder'* && $said != *'fetched again'* ]] || fail "$said"
 sees anna/papers/ ticket
 ben answer apply b
 sees anna/papers/ 'note ticket'

@@ -384,6 +384,10 @@ impl<'a> Session<'a> {
             }
         }
         let Plan { mut actions, question } = planned;
+        // A folder that the user is asked about is not fetched yet.
+        for at in question.iter().flat_map(|question| &question.held) {
+            self.kept_folders.retain(|folder| *folder != entries[*at].path);
+        }
         self.follow_planned_renames(&entries, &actions)?;
         let remedy = self.departures.remedy(self.config, &home.root);
         self.question =

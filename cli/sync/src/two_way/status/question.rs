@@ -139,6 +139,12 @@ fn describe(
             let what = parts.join("; ");
             if replaced.is_empty() {
                 (what, "bring the files back", "delete them and end the sharing")
+            } else if local + remote > 0 || !removed.is_empty() {
+                (
+                    what,
+                    "bring all files back and give your folder another name",
+                    "carry out these deletions and share your files",
+                )
             } else {
                 (
                     what,
