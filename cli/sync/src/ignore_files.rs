@@ -29,9 +29,11 @@ const MAX_FILES: usize = 1_000;
 const FOLDER_ICON: &str = "Icon\r";
 
 /// What the file managers of macOS, Windows and Linux note about a folder, in any case.
-const METADATA: [&str; 9] = [
+const METADATA: [&str; 11] = [
     ".DS_Store",
     ".localized",
+    ".VolumeIcon.icns",
+    ".apdisk",
     FOLDER_ICON,
     "Thumbs.db",
     "Thumbs.db:encryptable",
@@ -40,6 +42,9 @@ const METADATA: [&str; 9] = [
     "desktop.ini",
     ".directory",
 ];
+
+/// Where file servers and image viewers keep notes on the files beside them. Some of those are the user's work.
+const SIDECAR_FOLDERS: [&str; 3] = [".AppleDouble/", ".comments/", "@eaDir/"];
 
 /// Lock files of editors and Git, and what desktops and file systems keep for themselves.
 const CLUTTER: &str = "\
@@ -91,6 +96,11 @@ pub fn is_ignore_file(path: &str) -> bool {
 pub fn is_metadata(path: &str) -> bool {
     let name = file_name(path);
     name.starts_with("._") || METADATA.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+/// Whether `path` is a folder with a program's notes on other files, or lies in one.
+pub fn is_sidecar(path: &str) -> bool {
+    path.split_inclusive('/').any(|part| SIDECAR_FOLDERS.contains(&part))
 }
 
 fn file_name(path: &str) -> &str {

@@ -3,13 +3,14 @@
 . "$(dirname "$0")/../../harness/shell/sync.sh"
 member_cluster 1
 store=kepler:
-litter() { for folder; do touch "$folder"/{.DS_Store,._file,Thumbs.db,Desktop.ini,.directory} "$folder"/$'Icon\r'; done; }
+litter() { for folder; do touch "$folder"/{.DS_Store,._file,Thumbs.db,Desktop.ini,.directory,.apdisk,.VolumeIcon.icns} "$folder"/$'Icon\r'; done; }
 
 mkdir -p a/anna/{old/inner,ruled,edited}
 echo text | tee a/anna/{old/inner,ruled,edited}/file >a/anna/notes
 once a b
 printf '*.log\n/anna/ruled/.DS_Store\n' >b/.keplerignore
 litter b b/anna/{old,old/inner,ruled,edited}
+mkdir b/{.AppleDouble,.comments} && touch b/{.AppleDouble,.comments}/notes
 touch b/anna/build.log b/anna/edited/.file.swp
 once b
 says b 'up to date'

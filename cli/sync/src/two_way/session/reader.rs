@@ -13,7 +13,7 @@ use kepler_requests::Client;
 use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan, local_renames};
 
 use super::locked_folder::Folder;
-use crate::ignore_files::is_ignore_file;
+use crate::ignore_files::{is_ignore_file, is_sidecar};
 use crate::two_way::disk::{DeferredPaths, Scan, UnknownPaths, excluded_files};
 use crate::two_way::feed::{Access, Device, Feed, lost_folders, moves, stored_scope};
 use crate::two_way::state::known_nodes;
@@ -131,13 +131,13 @@ impl<'a> Reader<'a> {
 
     /// Whether the sync leaves a path alone: it is excluded, or it only matters on this machine and the key may not store it.
     pub fn leaves_alone(&self, path: &str) -> bool {
-        let is_own_rules = is_ignore_file(path)
+        let is_own_note = (is_ignore_file(path) || is_sidecar(path))
             && self
                 .folder
                 .state
                 .entry(path)
                 .is_ok_and(|it| it.remote.is_none() && it.base_version().is_none());
-        let is_local_matter = is_own_rules || self.config.filter.is_plain_metadata(path);
+        let is_local_matter = is_own_note || self.config.filter.is_plain_metadata(path);
         self.config.excludes(path) || is_local_matter && !self.may_write(path)
     }
 
