@@ -14,7 +14,7 @@ use crate::folders::{Rename, Side, above, find, lineage, overlap, renames_by_fil
 use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::room::deletes_before_moves;
-use crate::sharing::{SharingHold, changed_folders, misleads_members};
+use crate::sharing::{SharingHold, changed_folders, misleads_members, withdrawn_paths};
 use crate::successors::Successors;
 use crate::trees::{Content, Trust};
 
@@ -160,7 +160,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
         !(is_delete && held.contains(entries[action.entry].path.as_str()))
     });
     let sharing = SharingHold::of(entries, &actions, folder, moves);
-    let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
+    let mass_deletion = hold_mass_deletion(entries, &mut actions, folder, moves);
     let removal = sharing.ask(&mut actions, mass_deletion);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
     Plan { actions, question: unexplained.or(folder_gone).or(removal).or(torn) }
@@ -233,15 +233,27 @@ fn count_young_files_if_many(entries: &[Entry], actions: &mut [Action], folder: 
 }
 
 /// Takes the deletions out of `actions` if they are too many, or if the user has been asked about some of them.
-fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Folder<'_>) -> Option<Question> {
+/// Files that leave a shared folder count too.
+fn hold_mass_deletion(
+    entries: &[Entry],
+    actions: &mut Vec<Action>,
+    folder: &Folder<'_>,
+    moves: &Moves,
+) -> Option<Question> {
     let are_many = count_young_files_if_many(entries, actions, folder);
+    let withdrawn: Vec<usize> =
+        actions.iter().flat_map(|action| withdrawn_paths(entries, action, moves)).collect();
+    let withdrawn_files = || withdrawn.iter().map(|at| &entries[*at]).filter(|entry| !entry.is_folder());
+    let is_counted = |file: &&Entry| !(folder.is_young)(&file.path) && !is_git_object(&file.path);
     let deletions = || actions.iter().filter(|action| action.is_deletion);
     let local =
         deletions().filter(|action| matches!(action.step, Step::DeleteLocal | Step::Download)).count() as u64;
-    let remote = deletions().count() as u64 - local;
+    let remote = deletions().count() as u64 - local + withdrawn_files().count() as u64;
     let counted = deletions().filter(|action| !is_git_object(&entries[action.entry].path)).count() as u64;
+    let counted = counted + withdrawn_files().filter(is_counted).count() as u64;
     let approved = entries.iter().filter(|entry| entry.may_delete && !entry.is_folder()).count() as u64;
-    let is_open = deletions().any(|action| entries[action.entry].is_held);
+    let is_open =
+        deletions().any(|action| entries[action.entry].is_held) || withdrawn_files().any(Entry::is_held);
     let files = folder.files.saturating_sub(approved);
     if !is_open && !are_many && !is_mass_deletion(counted, folder.recent_deletions, files) {
         return None;
@@ -251,7 +263,9 @@ fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Fol
             && matches!(action.step, Step::DeleteLocal | Step::DeleteRemote);
         action.is_deletion || removes_folder && !entries[action.entry].may_delete
     };
-    let held = actions.extract_if(.., is_held).map(|action| action.entry).collect();
+    let mut held: Vec<usize> = actions.extract_if(.., is_held).map(|action| action.entry).collect();
+    actions.retain(|action| withdrawn_paths(entries, action, moves).is_empty());
+    held.extend(withdrawn);
     if Bug::QuestionHoldsAll.is_planted() {
         actions.clear();
     }

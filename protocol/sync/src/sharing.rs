@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::context::Folder;
 use crate::entry::{Entry, Step};
-use crate::folders::{Side, above, find, renames_by_id, within};
+use crate::folders::{Side, above, find, lineage, renames_by_id, within};
 use crate::moves::Moves;
 use crate::plan::{Action, Pause, Question};
 use crate::planted::Bug;
@@ -118,6 +118,22 @@ pub fn misleads_members(entries: &[Entry], from: &str, to: &str, moves: &Moves) 
     let old_id = find(entries, from).and_then(|at| entries[at].synchronized_folder_id());
     let new_id = find(entries, to).and_then(|at| entries[at].local_folder_id());
     moves.has_shared(from) && old_id.zip(new_id).is_some_and(|(old, new)| old != new)
+}
+
+/// The indexes of the paths that a move takes out of a shared folder without approval. Its members lose them.
+pub fn withdrawn_paths(entries: &[Entry], action: &Action, moves: &Moves) -> Vec<usize> {
+    let moved = match action.step {
+        Step::Move { from } => from..from + 1,
+        Step::MoveFolder { from } if is_removed(&entries[from]) => within(entries, from),
+        _ => return Vec::new(),
+    };
+    let old = &entries[moved.start].path;
+    let new = &entries[action.entry].path;
+    let is_left = |outer: &str| outer != old && moves.shared.contains(outer) && !new.starts_with(outer);
+    if !lineage(old).any(is_left) {
+        return Vec::new();
+    }
+    moved.filter(|at| is_removed(&entries[*at]) && !entries[*at].may_delete).collect()
 }
 
 /// On a disk without ids, a folder counts as replaced if all that it had is gone, and it has a new file.

@@ -107,3 +107,16 @@ rm -r b/shared/scans
 ben refuses '20 in the store' once b
 ben answer keep b
 ok 'files without a modification time do not count as temporary'
+
+mv b/shared/scans b/ben/
+ben refuses 'moved out of a shared folder' once b
+ben answer keep b
+holds b/shared/scans/1 'scan 1'
+ben kepler rm -rf ben/scans && rm -r b/ben/scans
+ben once b
+mv b/shared/scans b/ben/moved
+ben refuses '20 in the store' once b
+ben answer apply b
+sees shared/scans/ ''
+ben kepler stat ben/moved/1 >/dev/null
+ok 'many files leave a shared folder only after a question'

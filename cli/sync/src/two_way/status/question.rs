@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 use kepler_sync::{Answer, Entry, Moves, Pause, Question};
 use kepler_terminal::output::{count, literal};
 
+use crate::focus::lineage;
 use crate::two_way::state::{ANSWER, Home, State};
 
 /// The key of the paths that the open question is about.
@@ -47,7 +48,21 @@ pub fn ask(
     transaction.commit()?;
     let Some(question) = question else { return Ok(None) };
     let held: Vec<&Entry> = question.held.iter().map(|at| &entries[*at]).collect();
-    Ok(Some(describe(question.pause, &held, shared, state.deletions()?.len(), home, remedy)))
+    let mut text = describe(question.pause, &held, shared, state.deletions()?.len(), home, remedy);
+    if matches!(question.pause, Pause::MassDeletion { .. }) && has_withdrawn_file(&held, entries, shared) {
+        text.push_str(
+            "; this counts files that you have moved out of a shared folder, which stay in their new place",
+        );
+    }
+    Ok(Some(text))
+}
+
+/// Whether a held file has left a shared folder, and the disk has it under a new name.
+fn has_withdrawn_file(held: &[&Entry], entries: &[Entry], shared: &BTreeSet<String>) -> bool {
+    let unsent: BTreeSet<_> =
+        entries.iter().filter(|entry| entry.is_unsent()).map(Entry::local_content).collect();
+    let mut moved = held.iter().filter(|old| old.local.is_none() && unsent.contains(&old.remote_content()));
+    moved.any(|old| lineage(&old.path).any(|folder| shared.contains(folder)))
 }
 
 /// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
