@@ -33,6 +33,7 @@ pub mod calls;
 pub mod folders;
 mod ledger;
 pub mod lifecycle;
+mod name_range;
 pub mod object_lock;
 pub mod object_version;
 pub mod policy;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kepler_types::name::Name;
 use kepler_types::quota::Quota;
 
-use super::ledger::NameRange;
+use super::name_range::NameRange;
 
 /// The most files that are remembered for a folder. One that was dropped is found again at its next write.
 const MAX_FILES: usize = 32;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use kepler_types::time::UnixMillis;
 
 use super::busy_files::BusyFiles;
+use super::name_range::NameRange;
 
 /// The versions in a range while there are few ranges.
 #[derive(Clone, Copy, Debug)]
@@ -69,19 +70,6 @@ impl Finding {
 
 pub(super) fn earliest(one: Option<UnixMillis>, other: Option<UnixMillis>) -> Option<UnixMillis> {
     one.into_iter().chain(other).min()
-}
-
-/// The names after one, up to and including another. `None` leaves that end open.
-#[derive(Clone, Debug, Default)]
-pub(super) struct NameRange {
-    pub after: Option<String>,
-    pub until: Option<String>,
-}
-
-impl NameRange {
-    pub fn ends_before(&self, name: &str) -> bool {
-        self.until.as_deref().is_some_and(|until| until < name)
-    }
 }
 
 /// A range with its finding. It begins after the previous section, and includes `until`. The last one has no end.

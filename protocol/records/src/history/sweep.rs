@@ -17,8 +17,9 @@ use kepler_types::version::{Dot, head};
 
 use super::agenda::Agenda;
 use super::bucket::bucket_of;
-use super::ledger::{AT_ONCE, Finding, Ledger, NameRange, RangeSize, Revision, earliest};
+use super::ledger::{AT_ONCE, Finding, Ledger, RangeSize, Revision, earliest};
 use super::lifecycle::{Action, Lifecycle};
+use super::name_range::NameRange;
 use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
 };

@@ -10,7 +10,7 @@ use kepler_types::name::Name;
 use kepler_types::record::Undecodable;
 
 use super::calls::timelines;
-use super::ledger::NameRange;
+use super::name_range::NameRange;
 use super::object_version::{Entry, VersionId, Versioning, Write};
 use super::rules::{Case, Rules};
 use super::timeline::{Query, Timeline};
