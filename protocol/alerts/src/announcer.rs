@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kepler_api::{DAY, Health, HealthProblem, ProblemId, Summary};
+use kepler_api::{DAY, Health, HealthProblem, HealthStatus, ProblemId, Summary};
 use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::episode::Episode;
 use crate::evidence;
+use crate::joins::{JoinReport, PendingJoins};
 use crate::ledger::{CurrentNotices, Ledger};
 use crate::message::{self, Change, Message, Section, UnchangedProblem};
-use crate::records::{Notice, Severity};
+use crate::records::{Notice, RosterMembers, Severity};
 
 /// The most problems that are followed at once. Further ones wait, the worst first, until others have ended.
 pub const MAX_PROBLEMS: usize = 256;
@@ -50,6 +51,7 @@ pub struct Announcer {
     checked: Instant,
     next_id: u64,
     episodes: BTreeMap<ProblemId, Episode>,
+    joins: PendingJoins,
     pub ledger: Ledger,
 }
 
@@ -71,6 +73,7 @@ impl Announcer {
             checked: now,
             next_id: seed,
             episodes: BTreeMap::new(),
+            joins: PendingJoins::default(),
             ledger: Ledger::default(),
         }
     }
@@ -119,6 +122,24 @@ impl Announcer {
         });
     }
 
+    pub fn observe_roster(&mut self, now: Instant, wall: UnixMillis, roster: RosterMembers) {
+        if self.ledger.join_notices().is_empty() {
+            // The alert is from a backup, or an earlier release has added it or deleted its notice.
+            self.record(Notice::of_members(0, self.joins.baseline(&roster), self.me, wall));
+        }
+        self.joins.observe(now, roster, &self.ledger.join_notices());
+    }
+
+    /// The message about machines that have joined, which does not wait for the alert's delay.
+    pub fn due_joins(&self, round: Round<'_>, status: HealthStatus) -> Option<Message> {
+        if round.now.since(self.joins.waiting_since()?) < TURN * round.turn as u32 {
+            return None;
+        }
+        let JoinReport { sentences, known, supersedes } = self.joins.report(&self.ledger.join_notices());
+        let notice = Notice { supersedes, ..Notice::of_members(0, known, self.me, round.wall) };
+        Some(Message::joins(&sentences, status, notice))
+    }
+
     /// The message that is due after the last check.
     pub fn due(&self, round: Round<'_>) -> Option<Message> {
         let standings = self.ledger.standings();
@@ -152,9 +173,13 @@ impl Announcer {
     /// Notes that the receiver has accepted a message.
     pub fn delivered(&mut self, message: Message) {
         for notice in message.notices {
-            self.next_id = self.next_id.wrapping_add(1);
-            self.ledger.add(Notice { id: self.next_id, ..notice });
+            self.record(notice);
         }
+    }
+
+    fn record(&mut self, notice: Notice) {
+        self.next_id = self.next_id.wrapping_add(1);
+        self.ledger.add(Notice { id: self.next_id, ..notice });
     }
 
     /// The message that all is well, if this node has seen no problem for the alert's delay.
@@ -166,7 +191,7 @@ impl Announcer {
 
     /// The stored notices that are no longer needed.
     pub fn garbage(&self, wall: UnixMillis) -> Vec<u64> {
-        self.ledger.garbage(|end| !self.is_recent(end, wall))
+        self.ledger.garbage(|notice| !notice.is_about_joins() && !self.is_recent(notice, wall))
     }
 
     /// Whether a problem that starts now has come back after this end.
@@ -309,6 +334,7 @@ impl Case<'_> {
             returns: self.returns(),
             by: self.announcer.me,
             at: self.round.wall,
+            roster: None,
         })
     }
 }

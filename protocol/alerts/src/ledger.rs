@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_api::ProblemId;
+use kepler_api::{HealthStatus, ProblemId};
 
+use crate::message::monitor_status;
 use crate::records::{Notice, Severity};
 
 /// The most notices that wait to be stored. Dropping one costs at most a repeated message.
@@ -49,6 +50,18 @@ impl Ledger {
             standings.entry(notice.problem()).or_default().0.push(notice);
         }
         standings
+    }
+
+    /// The notices about joins that nothing supersedes.
+    pub fn join_notices(&self) -> Vec<&Notice> {
+        let current = self.standings().into_values().flat_map(|standing| standing.0);
+        current.filter(|notice| notice.is_about_joins()).collect()
+    }
+
+    /// The status that the last message has reported.
+    pub fn status(&self) -> HealthStatus {
+        let standings = self.standings().into_iter();
+        monitor_status(standings.filter_map(|(id, standing)| Some((id.kind, standing.severity()?))))
     }
 
     /// The stored notices that can be deleted: superseded ones, and ends that `is_stale`.

@@ -10,6 +10,7 @@
 //! | `announcer` | which starts, ends and reminders are due |
 //! | `episode` | how long one problem has lasted, or has been gone |
 //! | `evidence` | whether the absence of a problem proves its end |
+//! | `joins` | which machines have joined since the last message |
 //! | `ledger`, [`records`] | what has been announced, by any node; its stored form |
 //! | `message`, `wording` | the text; plain words for a problem |
 //! | `delivery` | the backoff after a receiver's failure |
@@ -20,6 +21,7 @@ mod announcer;
 mod delivery;
 mod episode;
 mod evidence;
+mod joins;
 mod ledger;
 mod message;
 pub mod records;

@@ -24,6 +24,8 @@ const MAX_SUMMARY: usize = 160;
 
 const ADVICE: &str = " Run `kepler doctor` for the cause and its fix.";
 
+const JOIN_ADVICE: &str = "Every machine of the cluster can read all files. If you did not expect this, follow docs/guide/THEFT.md.";
+
 /// A message that is due. Report its fate to the [`Watcher`](crate::Watcher) before the next check.
 #[derive(Clone, Debug)]
 pub struct Message {
@@ -46,6 +48,13 @@ pub enum Occasion {
 impl Message {
     pub(crate) fn heartbeat() -> Self {
         Self { text: "KeplerFS is healthy.".to_owned(), occasion: Occasion::Heartbeat, notices: Vec::new() }
+    }
+
+    /// It has no summary, whose headline would say that all is well. `status` is what a monitor already shows.
+    pub(crate) fn joins(sentences: &[String], status: HealthStatus, notice: Notice) -> Self {
+        let text = format!("{}\n{JOIN_ADVICE}\nReported by KeplerFS on {}.", sentences.join("\n"), notice.by);
+        debug_assert!(text.len() <= MAX_TEXT, "{text}");
+        Self { text, occasion: Occasion::News(status), notices: vec![notice] }
     }
 }
 

@@ -1,6 +1,9 @@
 //! The records of alerts.
 
+use std::collections::BTreeMap;
+
 use kepler_api::{AlertInfo, HealthStatus, ProblemId};
+use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
@@ -56,9 +59,48 @@ pub struct Notice {
     /// By the clock of `by`.
     #[n(8)]
     pub(crate) at: UnixMillis,
+    /// Set if the notice is about joins. An earlier release takes it for the end of a problem, and says nothing.
+    #[n(9)]
+    pub(crate) roster: Option<RosterMembers>,
+}
+
+/// The members of a roster, each with the database that it is bound to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct RosterMembers {
+    #[n(0)]
+    pub number: u64,
+    #[n(1)]
+    pub members: BTreeMap<NodeId, DatabaseId>,
+}
+
+impl RosterMembers {
+    pub(crate) fn binds(&self, node: &NodeId, database: DatabaseId) -> bool {
+        self.members.get(node) == Some(&database)
+    }
 }
 
 impl Notice {
+    /// The notice that the receiver knows of these members. Any other is announced as a join.
+    pub fn of_members(id: u64, roster: RosterMembers, by: NodeId, at: UnixMillis) -> Self {
+        Self {
+            id,
+            supersedes: Vec::new(),
+            kind: "members".to_owned(),
+            subject: String::new(),
+            text: String::new(),
+            severity: None,
+            returns: 0,
+            by,
+            at,
+            roster: Some(roster),
+        }
+    }
+
+    pub(crate) const fn is_about_joins(&self) -> bool {
+        self.roster.is_some()
+    }
+
     pub fn key_prefix(alert: &str) -> String {
         format!("{alert}-")
     }
@@ -148,6 +190,16 @@ impl Cbor for AnnouncedStatus {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_notice_of_members_keeps_its_encoding() {
+        let stored = b"\xa9\x00\x02\x01\x80\x02\x67members\x03\x60\x04\x60\x06\x00\x07\x61a\x08\x09\
+                       \x09\xa2\x00\x03\x01\xa1\x61a\x50dddddddddddddddd";
+        let node = "a".parse().unwrap();
+        let roster = RosterMembers { number: 3, members: [(node, DatabaseId([b'd'; 16]))].into() };
+        let notice = Notice::of_members(2, roster, node, UnixMillis(9));
+        assert_eq!(minicbor::to_vec(&notice).unwrap(), stored);
+    }
 
     #[test]
     fn a_notice_keeps_its_encoding() {

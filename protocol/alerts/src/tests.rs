@@ -1,5 +1,7 @@
 //! The rules on one node, with a check every 30 seconds and a delay of ten minutes. `tests/simulations` has clusters.
 
+mod joins;
+
 use std::time::Duration;
 
 use kepler_api::HealthStatus::{AtRisk, Degraded};
@@ -9,7 +11,7 @@ use kepler_types::time::{Instant, UnixMillis};
 
 use crate::announcer::MAX_PROBLEMS;
 use crate::ledger::MAX_UNSAVED;
-use crate::records::{Notice, Severity};
+use crate::records::{Notice, RosterMembers, Severity};
 use crate::{Check, MAX_TEXT, Occasion, Watcher, announced_status};
 
 const WEEK: u64 = 7 * 24 * 60;
@@ -45,6 +47,8 @@ struct Rig {
     seconds: u64,
     nodes: Vec<NodeHealth>,
     summary: Summary,
+    roster: Option<RosterMembers>,
+    watchers: Vec<NodeId>,
     stored: Vec<Notice>,
     is_disk_full: bool,
     is_status_open: bool,
@@ -66,6 +70,8 @@ impl Rig {
             seconds: 0,
             nodes: vec![NodeHealth::idle(node("a")), NodeHealth::idle(node("b"))],
             summary: summary("Saving works.", "All safe.", "1 GiB free."),
+            roster: None,
+            watchers: vec![node("a")],
             stored: Vec::new(),
             is_disk_full: false,
             is_status_open: false,
@@ -91,12 +97,15 @@ impl Rig {
             let now = self.now();
             let wall = UnixMillis(self.seconds * 1_000);
             self.watcher.handle_records(self.stored.clone(), self.is_status_open);
+            if let Some(roster) = &self.roster {
+                self.watcher.handle_roster(now, wall, roster.clone());
+            }
             if let Some(message) = self.watcher.handle_check(Check {
                 now,
                 wall,
                 health: &health,
                 summary: &self.summary,
-                watchers: &[node("a")],
+                watchers: &self.watchers,
             }) {
                 self.attempts += 1;
                 if let Some(retry_after) = self.refusal {

@@ -9,8 +9,8 @@ use kepler_types::time::{Instant, UnixMillis};
 use crate::announcer::{Announcer, Round};
 use crate::delivery::Outage;
 use crate::ledger::Ledger;
-use crate::message::{Message, monitor_status};
-use crate::records::Notice;
+use crate::message::Message;
+use crate::records::{Notice, RosterMembers};
 use crate::wording;
 
 /// How many members watch health: the first that are reachable, in the order of their names.
@@ -29,9 +29,7 @@ pub fn check_period(alert: &AlertInfo) -> Duration {
 pub fn announced_status(notices: Vec<Notice>) -> HealthStatus {
     let mut ledger = Ledger::default();
     ledger.set_stored(notices);
-    monitor_status(
-        ledger.standings().into_iter().filter_map(|(id, standing)| Some((id.kind, standing.severity()?))),
-    )
+    ledger.status()
 }
 
 /// One check of health.
@@ -79,8 +77,16 @@ impl Watcher {
     /// Takes the alert's notices from this node's catalog, and whether its
     /// [`AnnouncedStatus`](crate::records::AnnouncedStatus) is open.
     pub fn handle_records(&mut self, notices: Vec<Notice>, is_status_open: bool) {
-        self.owes_status = is_status_open && notices.is_empty() && !self.has_delivered;
+        self.owes_status =
+            is_status_open && notices.iter().all(Notice::is_about_joins) && !self.has_delivered;
         self.announcer.ledger.set_stored(notices);
+    }
+
+    /// Takes this node's roster. Call it before each check.
+    pub fn handle_roster(&mut self, now: Instant, wall: UnixMillis, roster: RosterMembers) {
+        if !self.alert.heartbeat {
+            self.announcer.observe_roster(now, wall, roster);
+        }
     }
 
     /// Takes a check of health, and returns the message to send now.
@@ -100,8 +106,10 @@ impl Watcher {
     pub fn handle_delivered(&mut self, now: Instant, message: Message) {
         self.outage = None;
         self.last_heartbeat = Some(now);
-        self.owes_status = false;
-        self.has_delivered = true;
+        if !message.notices.iter().any(Notice::is_about_joins) {
+            self.owes_status = false;
+            self.has_delivered = true;
+        }
         self.announcer.delivered(message);
     }
 
@@ -150,6 +158,10 @@ impl Watcher {
         let turn = others.iter().position(|node| *node == self.me).unwrap_or(others.len());
         others.retain(|node| *node != self.me);
         let round = Round { now: check.now, wall: check.wall, turn, others: &others, summary: check.summary };
+        let status = if self.owes_status { HealthStatus::Degraded } else { self.announcer.ledger.status() };
+        if let Some(message) = self.announcer.due_joins(round, status) {
+            return Some(message);
+        }
         match self.announcer.due(round) {
             None if self.owes_status => self.announcer.all_clear(round),
             due => due,
