@@ -5,8 +5,9 @@ mod watch;
 use std::sync::Arc;
 
 use kepler_alerts::announced_status;
-use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
+use kepler_alerts::records::{Alert, AnnouncedStatus, Notice, RosterMembers};
 use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
+use kepler_base::clock::wall_clock;
 use kepler_offsite::email::EmailSettings;
 use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
 use kepler_offsite::{email, webhook};
@@ -87,6 +88,12 @@ impl Alerts {
             return Err(AdminError::Conflict(format!("a cluster has at most {MAX_ALERTS} alerts")));
         }
         let info = AlertInfo { id: hex::encode(random::bytes::<4>()?), server, heartbeat, after_secs };
+        if !heartbeat && let Some(roster) = self.roster() {
+            // A machine may join before the first check.
+            let id = u64::from_le_bytes(random::bytes()?);
+            let notice = Notice::of_members(id, roster, self.handles.me, wall_clock());
+            self.records.put(&Notice::key(&info.id, id), &notice, Durability::Quorum).await?;
+        }
         self.records
             .put(
                 &info.id,
@@ -126,6 +133,12 @@ impl Alerts {
         deliver(&self.url(&alert).await?, Message { text: &text, occasion })
             .await
             .map_err(|error| AdminError::Target(format!("send to {}: {error}", alert.info.server)))
+    }
+
+    fn roster(&self) -> Option<RosterMembers> {
+        let roster = self.handles.roster_status.borrow().roster().cloned()?;
+        let members = roster.members.iter().map(|(node, entry)| (*node, entry.database)).collect();
+        Some(RosterMembers { number: roster.number, members })
     }
 
     async fn url(&self, alert: &Alert) -> Result<String, ReadError> {

@@ -171,6 +171,9 @@ impl WatchedAlert {
 
     /// Begins to send the message that is due. The watcher gets no check until it knows the outcome.
     fn start_delivery(&mut self, check: Check<'_>, alerts: &Alerts) {
+        if let Some(roster) = alerts.roster() {
+            self.watcher.handle_roster(check.now, check.wall, roster);
+        }
         if self.delivery.is_some() {
             return;
         }
