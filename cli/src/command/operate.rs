@@ -60,6 +60,9 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         Err(error) if !lost && nodes.len() > 1 && error.status() == Some(400) => None,
         accepted => Some(accepted?),
     };
+    for node in nodes {
+        warn_of_secrets(output, *node);
+    }
     if let Some(answer) = together.as_ref().and_then(|accepted| accepted.nodes.first())
         && let Some(cause) = &answer.detail
     {
@@ -79,6 +82,14 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         }
     }
     Ok(())
+}
+
+fn warn_of_secrets(output: &Output, node: NodeId) {
+    let text = format!(
+        "{node} still has the cluster's secrets: if it is switched on, it rejoins and can read all files. If it was \
+         stolen or given away, follow docs/guide/THEFT.md"
+    );
+    output.warn(&json!({ "type": "warning", "warning": "keeps_secrets", "node": node, "text": text }), &text);
 }
 
 /// Cancels removals that still wait.

@@ -98,6 +98,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await farewell.getByRole('button', { name: 'Forget it now…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Forget node-e?' });
 	await dialog.getByText(/It loses its vote/).waitFor();
+	await dialog.getByText(/still has the cluster's secrets/).waitFor();
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Cancel' }).click();
 	assert.ok((await a.json('/v1/cluster')).roster.members.includes('node-e'), 'nothing happens without the second word');

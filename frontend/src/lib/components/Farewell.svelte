@@ -85,7 +85,7 @@
 		{:else if member.status === 'left'}
 			<p class="row"><Icon name="check" size={16} />It has left. Its data is on the other machines.</p>
 		{:else if member.status === 'dead' && !votes}
-			<p class="row"><Icon name="check" size={16} />It is off the roster. If it returns, it joins as a new machine.</p>
+			<p class="row"><Icon name="check" size={16} />It is off the roster, but still has the cluster's secrets. If it returns, it joins as a new machine.</p>
 		{:else if member.status === 'dead'}
 			<p>
 				{gone === null ? 'It has been gone since before this machine started.' : `It has been gone for ${duration(gone)}.`}
@@ -121,6 +121,7 @@
 				<li>It loses its vote, and the other machines stop queueing copies for it.</li>
 				<li>Data that only it holds is lost, unless it returns and joins as a new machine.</li>
 				<li>Its disk is not changed.</li>
+				<li class="warn">It still has the cluster's secrets: if it is switched on, it rejoins and can read all files. If it was stolen or given away, follow <code>docs/guide/THEFT.md</code> in the manual.</li>
 			</ul>
 		{/if}
 		{#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}
