@@ -511,7 +511,7 @@ In /etc/fstab:
     ///
     /// Fetches the cluster's secrets, writes kepler.env, starts the node and logs you in. With the package, run
     /// it as root. This machine may be behind a NAT. If the command is interrupted, repeat it with the same
-    /// invitation.
+    /// invitation. A member that missed a rotation of the secrets gets the new ones, and keeps its data.
     #[command(after_help = "Examples:
   sudo kepler join kepler1qrib...
   sudo kepler join --name attic       asks for the invitation")]

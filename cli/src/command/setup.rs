@@ -2,6 +2,7 @@
 
 mod finish;
 pub mod hooks;
+mod rejoin;
 pub mod reset;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
@@ -100,7 +101,8 @@ async fn found(output: &Output, flags: Setup, given: LoginOptions) -> Result<Cli
     finish(output, draft, Outcome::Founded, given).await
 }
 
-/// Joins the invitation's cluster. If this machine is in it already, applies the flags and makes sure that its node runs.
+/// Joins the invitation's cluster. If this machine is in it already, renews its secrets, applies the flags and makes sure
+/// that its node runs.
 pub async fn join(
     output: &Output,
     Join { invitation, setup: flags }: Join,
@@ -114,9 +116,9 @@ pub async fn join(
         draft.settings.get("CLUSTER_ID").is_some_and(|own| own.eq_ignore_ascii_case(&cluster));
     let returns = is_same_cluster && draft.has_left();
     if is_same_cluster && !returns {
-        output.note("this machine is already in that cluster, so the invitation is not used now");
         draft.check(&flags)?;
-        return finish(output, draft, Outcome::Unchanged, given).await.map(drop);
+        let outcome = rejoin::renew_secrets(output, &invitation, &mut draft)?;
+        return finish(output, draft, outcome, given).await.map(drop);
     }
     let is_chosen = draft.settings.get("NODE_ID").is_some();
     if !returns {
@@ -124,17 +126,7 @@ pub async fn join(
     }
     draft.check(&flags)?;
 
-    let claim = claim(&draft.service.claim_file())?;
-    let Invitation { secret, expires, .. } = invitation;
-    let request = Request {
-        cluster: invitation.cluster,
-        secret,
-        expires,
-        claim,
-        name: draft.name()?,
-        is_chosen,
-        may_replace: Some(true),
-    };
+    let request = Request { is_chosen, ..join_request(&invitation, &draft)? };
     output.note(&format!("asking {} to admit this machine", invitation.contacts[0].address()));
     let (welcome, own) = ask_for_welcome(output, &invitation, request, draft.offer().as_ref()).await?;
     if let Some(appraisal) = &welcome.appraisal {
@@ -144,10 +136,9 @@ pub async fn join(
     draft.settings.set("NODE_ID", welcome.name.as_str())?;
     draft.settings.set_default("DATA_DIR", &data_dir.to_string_lossy())?;
     draft.choose_addresses(Some(own))?;
+    rejoin::take_secrets(output, &mut draft.settings, &welcome)?;
     for (name, value) in [
         ("CLUSTER_ID", cluster),
-        ("CLUSTER_KEY", welcome.cluster_keys.join(",")),
-        ("API_TOKEN", welcome.api_tokens.join(",")),
         ("SEEDS", welcome.seeds.join(",")),
         ("REPLICATION_FACTOR", welcome.replication_factor.to_string()),
     ] {
@@ -161,6 +152,18 @@ pub async fn join(
         std::fs::remove_file(&left).with_context(|| format!("remove {}", left.display()))?;
     }
     finish(output, draft, Outcome::Joined, given).await.map(drop)
+}
+
+fn join_request(invitation: &Invitation, draft: &Draft) -> Result<Request> {
+    Ok(Request {
+        cluster: invitation.cluster,
+        secret: invitation.secret,
+        expires: invitation.expires,
+        claim: claim(&draft.service.claim_file())?,
+        name: draft.name()?,
+        is_chosen: false,
+        may_replace: Some(true),
+    })
 }
 
 /// Says what this machine brings, before its node starts. A person confirms a join that costs most of the space.

@@ -216,7 +216,8 @@ async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Re
         if since.elapsed() > STALL {
             bail!(Failure::Unavailable(format!(
                 "the node is running but not ready: {waiting_for}\nIt keeps trying in the background. Check that this machine can \
-                 reach the UDP port of {}, and that most members are up.\nThe log is {}",
+                 reach the UDP port of {}, and that most members are up.\nIf the cluster key was rotated while this machine \
+                 was off, run `kepler join` with a new invitation.\nThe log is {}",
                 draft.settings.get("SEEDS").unwrap_or_else(|| "the other members".to_owned()),
                 draft.service.log()
             )));
