@@ -99,6 +99,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	const dialog = page.getByRole('dialog', { name: 'Forget node-e?' });
 	await dialog.getByText(/It loses its vote/).waitFor();
 	await dialog.getByText(/still has the cluster's secrets/).waitFor();
+	assert.equal(await dialog.getByRole('checkbox').count(), 0, 'data is given up only after a refusal');
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Cancel' }).click();
 	assert.ok((await a.json('/v1/cluster')).roster.members.includes('node-e'), 'nothing happens without the second word');
@@ -130,6 +131,10 @@ test('a member that is alive is not forgotten, and why is said in the dialog', a
 	await dialog.getByRole('button', { name: 'Forget it', exact: true }).click();
 	await dialog.getByRole('alert').waitFor();
 	assert.match(await dialog.getByRole('alert').textContent(), /alive/);
+	await dialog.getByRole('checkbox', { name: /permanently lost/ }).check();
+	const forced = page.waitForResponse((response) => response.url().endsWith('/forget/node-b?lost=1'));
+	await dialog.getByRole('button', { name: 'Forget it', exact: true }).click();
+	assert.equal((await forced).status(), 409);
 	assert.ok((await b.json('/v1/cluster')).roster.members.includes('node-b'));
 	assert.deepEqual(page.complaints, []);
 });

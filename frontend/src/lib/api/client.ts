@@ -218,7 +218,7 @@ export const scrub = (action: 'start' | 'pause' | 'resume', all = true): Promise
 export const leave = (fewer: boolean): Promise<Accepted> => post(`/v1/cluster/leave${fewer ? '?fewer_copies=1' : ''}`, {});
 
 /** Takes a dead member from the roster now. */
-export const forget = (node: string): Promise<Accepted> => post(`/v1/cluster/forget/${encodeURIComponent(node)}`, {});
+export const forget = (node: string, lost = false): Promise<Accepted> => post(`/v1/cluster/forget/${encodeURIComponent(node)}${lost ? '?lost=1' : ''}`, {});
 
 /** Counters of the node, summed over their labels, and what its clock says. */
 export async function counters(

@@ -1,7 +1,7 @@
 <!-- Letting a node go for good: it leaves by itself, or the others forget it. Both are asked about first. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { api, type Member, type NodeHealth } from '$lib/api';
+	import { api, ApiError, type Member, type NodeHealth } from '$lib/api';
 	import { bytes, count, duration, plural } from '$lib/format/format';
 	import { removedAfterSecs } from '$lib/format/roster';
 	import { explain } from '$lib/state/explain';
@@ -31,6 +31,9 @@
 	let asking = $state<'leave' | 'forget' | null>(null);
 	let busy = $state(false);
 	let error = $state<string | null>(null);
+	/** Only after a refusal, which says what is at stake. */
+	let offersLost = $state(false);
+	let isLost = $state(false);
 	/** Asked to leave or to be forgotten, and not seen to be doing it yet. */
 	let asked = $state(false);
 	/** Chunks still here, as it last said; the most that it had since it began. */
@@ -53,23 +56,26 @@
 		busy = true;
 		error = null;
 		try {
-			const { nodes } = await (what === 'leave' ? api.leave(others.length < wanted) : api.forget(member.id));
+			const { nodes } = await (what === 'leave' ? api.leave(others.length < wanted) : api.forget(member.id, isLost));
 			const refused = nodes.find((n) => !n.accepted);
 			if (refused) throw new Error(refused.detail ?? `${refused.node} refused the request`);
 			asked = true;
-			asking = null;
+			close();
 			const cause = nodes[0]?.detail;
 			if (cause) toasts.show(`${member.id} is not removed yet: ${cause}`);
 			else toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being removed from the roster`, 'good');
 			await live.refresh();
 		} catch (e) {
 			error = explain(e);
+			if (what === 'forget' && e instanceof ApiError && e.status === 409) offersLost = true;
 		}
 		busy = false;
 	}
 	const close = () => {
 		asking = null;
 		error = null;
+		offersLost = false;
+		isLost = false;
 	};
 </script>
 
@@ -125,6 +131,10 @@
 			</ul>
 		{/if}
 		{#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}
+		{#if offersLost}
+			<label class="choice"><input type="checkbox" bind:checked={isLost} />Its disks are permanently lost: give up the data that only it holds</label>
+			<p class="hint">This is <code>--lost</code>. Do not choose it for a machine that is only switched off or unreachable.</p>
+		{/if}
 		{#snippet actions()}
 			<button class="button" onclick={close}>Cancel</button>
 			<button class="button danger" disabled={busy} onclick={() => void act()}>{asking === 'leave' ? 'Leave the cluster' : 'Forget it'}</button>
