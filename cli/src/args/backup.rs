@@ -172,6 +172,9 @@ pub struct BackupSettings {
     /// Download this percentage of the repository each month to check it, 0 to 100.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     sample: Option<u8>,
+    /// Continue after `kepler key reset`. Anyone who can read the repository then gets the new keys.
+    #[arg(long)]
+    resume: bool,
 }
 
 impl BackupSettings {
@@ -188,6 +191,7 @@ impl BackupSettings {
         change.keep_yearly = self.keep_yearly;
         change.bytes_per_second = if self.shared_bandwidth { Some(0) } else { self.bandwidth };
         change.sample_percent = self.sample;
+        change.resume = self.resume;
         change
     }
 }

@@ -77,6 +77,9 @@ pub struct BackupChange {
     /// The percentage of the repository that runs read back in 30 days, from 0 to 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sample_percent: Option<u8>,
+    /// Continues a backup that a reset of the keys has paused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resume: bool,
 }
 
 /// For how many periods the newest snapshot is kept. All snapshots of the last 24 hours are kept too.

@@ -165,6 +165,10 @@ pub struct State {
     /// What replaces the settings of the [`Backup`]; from [`BACKUP_CHANGES`](kepler_types::level::BACKUP_CHANGES) on.
     #[n(15)]
     pub settings: Option<ChangedSettings>,
+    /// Set by a reset of the keys, since a run would store the new ones under a password that a thief may have.
+    #[n(16)]
+    #[cbor(default, skip_if = "is_default")]
+    pub is_paused: bool,
 }
 
 /// The settings after an admin's change. They are part of the state, so no task can be claimed with outdated ones.
@@ -226,6 +230,9 @@ impl State {
         now: UnixMillis,
         may_hold: impl Fn(NodeId) -> bool,
     ) -> Option<BackupTask> {
+        if self.is_paused {
+            return None;
+        }
         // A time far in the future is that of a wrong clock, and must not stop the backups.
         let has_passed = |wait: Duration, since: UnixMillis| age(since, now).max(age(now, since)) >= wait;
         if let Some(Lease { renewed_at, progress, .. }) = self.lease {
@@ -278,7 +285,15 @@ impl State {
             self.queued.insert(0, lease.progress.task);
         }
         self.settings = Some(ChangedSettings { every: after.every, options: after.options });
+        if change.resume {
+            self.is_paused = false;
+        }
         self.revised()
+    }
+
+    /// Ends the running task, and begins no other until an admin resumes the backup.
+    pub fn pause(self) -> Self {
+        Self { is_paused: true, lease: None, queued: Vec::new(), ..self }.revised()
     }
 
     /// Ends the running task, the queued ones, and the retries of a failed run. `None` if there are none.

@@ -142,7 +142,14 @@ impl Backups {
         if task == BackupTask::Prune && backup.append_only {
             return Err(AdminError::Conflict(format!("the backup {name} is append-only")));
         }
-        let state = self.change(&backup, Box::new(move |state| Some(state.request(task)))).await?;
+        let queue = move |state: State| (!state.is_paused).then(|| state.request(task));
+        let state = self.change(&backup, Box::new(queue)).await?;
+        if state.is_paused {
+            return Err(AdminError::Conflict(format!(
+                "the backup {name} is paused since the keys were reset: replace it, or confirm it with `kepler backup \
+                 set {name} --resume`"
+            )));
+        }
         Ok(self.describe(name, backup, state).await?)
     }
 

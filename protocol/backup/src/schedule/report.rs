@@ -41,7 +41,10 @@ impl State {
         let error_of = |task| self.failure(task).and_then(|attempt| attempt.error.as_deref());
         let mut faults = Vec::new();
         let since = self.complete_at.unwrap_or(backup.added_at);
-        if age(since, now) > backup.every.saturating_mul(2) {
+        if self.is_paused {
+            let text = "is paused since the keys were reset: replace it, or confirm it with `kepler backup set NAME --resume`";
+            faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text: text.to_owned(), error: None });
+        } else if age(since, now) > backup.every.saturating_mul(2) {
             let text = format!("is late, with no complete run since {}", since.to_seconds_string());
             let error = error_of(BackupTask::Run).or(error_of(BackupTask::Open));
             faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text, error });

@@ -165,3 +165,16 @@ fn a_change_keeps_the_other_settings_and_restarts_the_running_task() {
     assert_eq!(state.clone().renew(lease(1, Prune, 1)), None);
     assert_eq!(state.claim(outdated, lease(2, Prune, 1)), None);
 }
+
+#[test]
+fn a_paused_backup_runs_nothing_until_it_is_resumed() {
+    let backup = backup(false);
+    let running = State::default().claim(0, lease(1, Run, 0)).unwrap();
+    let mut change = BackupChange::default();
+    let paused = running.pause().request(Run).reconfigure(&backup, &change);
+    assert_eq!(paused.clone().renew(lease(1, Run, 1)), None);
+    assert_eq!(paused.due(&backup, at(9_000), |_| true), None);
+    assert!(paused.problem(&backup, at(0)).is_some());
+    change.resume = true;
+    assert!(paused.reconfigure(&backup, &change).due(&backup, at(0), |_| true).is_some());
+}
