@@ -17,6 +17,9 @@ pub const MAX_OPEN: usize = 64;
 /// The claim of a revoked invitation. No machine has it, so earlier releases refuse the invitation as used.
 const REVOKED: &str = "";
 
+/// The claim of a used invitation that its machine may not repeat. It is no digest.
+const CLOSED: &str = "closed";
+
 /// An invitation as the cluster keeps it until it expires, under the digest of its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -43,6 +46,20 @@ impl Entry {
     /// Whether a new machine can still use it.
     pub fn is_open(&self, now: UnixMillis) -> bool {
         self.spent.is_none() && now < self.expires
+    }
+
+    /// The machine that has used it.
+    pub fn used_by(&self) -> Option<NodeId> {
+        self.spent.as_ref().filter(|spent| spent.claim != REVOKED).map(|spent| spent.name)
+    }
+
+    /// The entry that gives the secrets to no machine, not even again to the one that used it at `used_at`.
+    pub fn closed_by(self, node: NodeId, used_at: UnixMillis) -> Self {
+        let Some(name) = self.used_by() else {
+            return Self { spent: Some(Spent { claim: REVOKED.to_owned(), name: node }), ..self };
+        };
+        let spent = Some(Spent { claim: CLOSED.to_owned(), name });
+        Self { spent, expires: self.expires.min(used_at), ..self }
     }
 
     /// The entry after the member `node` has revoked it; `None` if a machine has used it.
@@ -166,6 +183,15 @@ mod tests {
         assert!(!revoked.is_open(EARLY));
         assert_eq!(decide(&request, Some(&revoked), EARLY, |_| NameUse::Free), Err(Refusal::Unknown));
         assert_eq!(spent_by(&request).revoked_by(id("nas")), None);
+    }
+
+    #[test]
+    fn a_closed_invitation_refuses_its_own_machine_and_still_names_it() {
+        let request = request(1, "pi", false);
+        let closed = spent_by(&request).closed_by(id("nas"), END);
+        assert_eq!(decide(&request, Some(&closed), EARLY, |_| NameUse::Free), Err(Refusal::Used(id("pi"))));
+        assert_eq!(closed.used_by(), Some(id("pi")));
+        assert_eq!(OPEN.closed_by(id("nas"), END).used_by(), None);
     }
 
     #[test]
