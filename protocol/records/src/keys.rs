@@ -1,6 +1,7 @@
 //! Spends sign-in codes, binds share links to their files, and finds the user behind a key.
 
 mod login_secrets;
+mod masters;
 mod selection;
 pub mod temporary;
 
@@ -18,6 +19,7 @@ use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
 pub use self::login_secrets::LoginSecrets;
+pub use self::masters::MasterSecrets;
 pub use self::selection::LinkSelection;
 use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{delete_if_unchanged, get, update};
