@@ -164,7 +164,8 @@ operations! {
 
     GetFate, AddApprovals, FindApprovals, ListSyncs,
 
-    GetMe, ListKeys, CreateKey, RevokeKey, UnlockLink, ListAuthors, CreateSignIn, RedeemSignIn, CancelSignIn,
+    GetMe, ListKeys, CreateKey, RevokeKey, PreviewKeyReset, ResetKeys,
+    UnlockLink, ListAuthors, CreateSignIn, RedeemSignIn, CancelSignIn,
     GetHandover, RedeemHandover, ListUsers, AddUser, ChangeUser, RemoveUser, CreateWelcome, CreateSession,
     SignOut, ListSharing, GetSharing, ChangeSharing,
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,

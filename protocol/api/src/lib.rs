@@ -11,7 +11,7 @@
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
-//! | `credentials` | chosen S3 credentials |
+//! | `credentials`, `key_reset` | chosen S3 credentials; replacing the master secret |
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
@@ -51,6 +51,7 @@ mod history;
 mod host;
 mod https;
 mod invitation;
+mod key_reset;
 mod link;
 mod login;
 mod operations;
@@ -93,6 +94,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
+pub use key_reset::*;
 pub use link::*;
 pub use login::*;
 pub use operations::*;

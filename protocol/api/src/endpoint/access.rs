@@ -63,6 +63,26 @@ endpoint! {
 }
 
 endpoint! {
+    /// Shows what a reset of all keys would end, and what it would keep.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct PreviewKeyReset;
+    Get "/v1/key-reset": Nothing => Json<api::KeyResetPreview>,
+    success: "What would end, and what to review.",
+}
+
+endpoint! {
+    /// Replaces the master secret, and ends every key, device, link and invitation.
+    ///
+    /// It also removes all second factors and the passwords of admins, and pauses the backups. This needs the `admin`
+    /// permission on `/`. After a failure, repeat the preview and this request with the API token.
+    pub struct ResetKeys;
+    Post "/v1/key-reset": Json<api::KeyResetRequest> => Json<api::KeyResetOutcome>,
+    example: r#"{"generation": 0}"#,
+    success: "The caller's new key, and what to review.",
+}
+
+endpoint! {
     /// Creates a key that S3 clients can use with a chosen access key and secret key.
     ///
     /// This needs the `admin` permission on `/`.

@@ -1,0 +1,103 @@
+//! Replacing the master secret after a theft.
+
+use kepler_types::access::UserName;
+use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{AlertInfo, BackupInfo, LoginCertificate, UserInfo};
+
+/// `GET /v1/key-reset`
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct KeyResetPreview {
+    /// The number of resets so far.
+    pub generation: u64,
+    /// How many access keys end.
+    pub keys: u64,
+    /// How many devices are signed out.
+    pub devices: u64,
+    /// How many share links end.
+    pub links: u64,
+    /// How many public folders become private.
+    pub public_folders: u64,
+    /// How many open invitations end.
+    pub invitations: u64,
+    /// What stays.
+    pub review: KeyResetReview,
+}
+
+/// What a reset keeps, and a thief may have added.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct KeyResetReview {
+    /// All members.
+    pub members: Vec<NodeId>,
+    /// The members that are down. They accept the old keys until they have caught up.
+    pub absent_members: Vec<NodeId>,
+    /// The invitations that were used in about the last 30 days, the latest last.
+    pub used_invitations: Vec<UsedInvitation>,
+    /// All users.
+    pub users: Vec<UserInfo>,
+    /// The users whose passwords a reset removes.
+    pub admins: Vec<UserName>,
+    /// All alerts.
+    pub alerts: Vec<AlertInfo>,
+    /// All backups. A reset pauses them.
+    pub backups: Vec<BackupInfo>,
+}
+
+/// An invitation by which a machine obtained the cluster key and the API token.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct UsedInvitation {
+    /// The name that the machine was given.
+    pub node: NodeId,
+    /// When it last obtained them.
+    pub used_at: UnixMillis,
+}
+
+impl UsedInvitation {
+    /// The invitation that `node` used at that time.
+    pub const fn new(node: NodeId, used_at: UnixMillis) -> Self {
+        Self { node, used_at }
+    }
+}
+
+/// `POST /v1/key-reset`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct KeyResetRequest {
+    /// The preview's `generation`. A request that arrives twice therefore resets once.
+    pub generation: u64,
+}
+
+impl KeyResetRequest {
+    /// The request that confirms the preview of this generation.
+    pub const fn new(generation: u64) -> Self {
+        Self { generation }
+    }
+}
+
+/// The answer to `POST /v1/key-reset`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct KeyResetOutcome {
+    /// The caller's new key as `ID.SECRET`; null for the API token, which stays valid.
+    pub token: Option<String>,
+    /// The certificate that logins pin from now on.
+    pub certificate: LoginCertificate,
+    /// What has stayed.
+    pub review: KeyResetReview,
+    /// What could not be replaced.
+    pub warnings: Vec<String>,
+}
+
+impl KeyResetOutcome {
+    /// An outcome without a key or warnings.
+    pub const fn new(certificate: LoginCertificate, review: KeyResetReview) -> Self {
+        Self { token: None, certificate, review, warnings: Vec::new() }
+    }
+}
