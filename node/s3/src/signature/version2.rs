@@ -122,10 +122,21 @@ fn in_header(headers: &HeaderMap, now: u64) -> S3Result<ClaimedSignature<'_>> {
         (None, Some(date)) => (date, date),
         (None, None) => return Err(s3_error!(InvalidRequest, "The request has no Date or x-amz-date.")),
     };
-    if conditions::seconds(date).is_some_and(|date| date.abs_diff(now) > MAX_SKEW_SECS.into()) {
+    // A presigned URL signs its expiry in the place of the date, and would last for ever if any text passed here.
+    let signed_at = signing_time(date)
+        .ok_or_else(|| s3_error!(AccessDenied, "The Date or x-amz-date header is not a valid date."))?;
+    if signed_at.abs_diff(now) > MAX_SKEW_SECS.into() {
         return Err(s3_error!(RequestTimeTooSkewed, "The client's clock is off by more than 15 minutes."));
     }
     Ok(ClaimedSignature { access_key, signature, time })
+}
+
+/// Seconds since the epoch, of an HTTP date or of one in ISO 8601, as version 4 writes it.
+fn signing_time(date: &str) -> Option<u64> {
+    match date.parse::<jiff::Timestamp>() {
+        Ok(time) => u64::try_from(time.as_second()).ok(),
+        Err(_) => conditions::seconds(date),
+    }
 }
 
 /// A repeated header or parameter is signed with all its values, so none can be added.
@@ -196,6 +207,17 @@ mod tests {
         for name in ["retention", "legal-hold"] {
             let query = Query::parse(Some(&format!("AWSAccessKeyId=key&Expires=100&{name}")));
             assert!(in_query(&query, "0", 99).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_signature_in_a_header_needs_a_real_date() {
+        for name in ["date", "x-amz-date"] {
+            let accepts = |date: &str| in_header(&head("GET", &[(name, date)]).headers, DATE_SECS).is_ok();
+            assert!(accepts("20070327T193642Z"));
+            assert!(accepts("Tue, 27 Mar 2007 19:36:42 UTC"));
+            assert!(!accepts("20070326T193642Z"));
+            assert!(!accepts(&DATE_SECS.to_string()));
         }
     }
 
