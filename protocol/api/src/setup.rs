@@ -40,3 +40,6 @@ impl SetupCode {
 pub fn setup_link(origin: &str, code: &str) -> String {
     format!("{origin}/settings/setup#signin={code}")
 }
+
+/// The name of the key that a setup link gives. A key with this name and every permission ends when an admin signs in.
+pub const SETUP_KEY_NAME: &str = "browser (setup)";

@@ -3,6 +3,7 @@
 mod login_secrets;
 mod masters;
 mod selection;
+pub mod setup;
 pub mod temporary;
 
 use std::collections::BTreeMap;
