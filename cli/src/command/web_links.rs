@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
-use kepler_protocol::access::{KeyId, Right};
+use kepler_protocol::access::{Caller, KeyId, Right};
 use kepler_protocol::api::endpoint::{CreateSignIn, GetAddress, GetLogin, GetMe, GetSetup};
-use kepler_protocol::api::{AddressInfo, CreatedSignIn, Me, NewSignIn, setup_link};
+use kepler_protocol::api::{AddressInfo, CreatedSignIn, Me, NewSignIn, SETUP_KEY_NAME, setup_link};
 use kepler_requests::{Client, ErrorExt as _, address};
 use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
@@ -121,8 +121,16 @@ pub async fn home_address(client: &Client) -> Result<AddressInfo> {
 /// Prints a one-time link that signs a browser in with the caller's permissions.
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
-    let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
     let is_first_run = is_first_run(client).await;
+    let new = if is_first_run {
+        NewSignIn {
+            name: SETUP_KEY_NAME.to_owned(),
+            grants: Some(Caller::root().grants),
+            ..NewSignIn::default()
+        }
+    } else {
+        NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() }
+    };
     let offers_name = base.home.local_url.is_some() && !is_first_run;
     let create = CreateSignIn { home_only: offers_name || address::has_local_name(&base.url) };
     let CreatedSignIn { id, code, expires } = client.call_with(create, &new).send().await?;

@@ -4,7 +4,6 @@ import { grant, may } from '$lib/format/grants';
 import { OWNER_PAGES } from './screens';
 import { session } from './session.svelte';
 import type { Submission } from './submission.svelte';
-import { toasts } from './toasts.svelte';
 
 export const SETUP_STEPS = [
 	{ id: 'account', label: 'Account', title: 'Create your account' },
@@ -33,17 +32,11 @@ export function doneSteps(users: UserInfo[], summary: Summary | null, health: He
 	};
 }
 
-/** The key that the set-up link gave, until the owner leaves the first step. Later it may have made invitations, which end with it. */
-export const setupLink: { unusedKeyId: string | null } = { unusedKeyId: null };
-
 /** Creates an admin, or finishes one whose creation was interrupted, and signs this device in as that user. */
 export async function createOwner(name: string, password: string): Promise<void> {
-	const { unusedKeyId } = setupLink;
 	const users = await api.users.list();
 	const isUnfinished = users.some((user) => user.name === name && isAdmin(user) && !user.has_password);
 	// An explicit home folder may already have files, which an admin sees anyway.
 	const { code, user } = isUnfinished ? await api.users.createWelcome(name) : await api.users.create({ name, home: `${name}/`, grants: grant('admin', '') });
 	await session.signInAs({ user: user.name, password, code });
-	if (unusedKeyId === null) return;
-	api.access.revoke(unusedKeyId).catch((error: unknown) => toasts.fail('The key of the set-up link is still listed under Access', error));
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use kepler_api::{DAY, NewKey, SetupCode};
+use kepler_api::{DAY, NewKey, SETUP_KEY_NAME, SetupCode};
 use kepler_base::clock::wall_clock;
 use kepler_store::Store;
 use kepler_types::access::{Caller, CallerId, Key, User};
@@ -111,8 +111,11 @@ impl FirstRun {
                 *open = None;
                 return Err(SignInError::InvalidSetup);
             }
-            let new =
-                NewKey { name: "setup link".to_owned(), grants: Caller::root().grants, ..NewKey::default() };
+            let new = NewKey {
+                name: SETUP_KEY_NAME.to_owned(),
+                grants: Caller::root().grants,
+                ..NewKey::default()
+            };
             let maker = Maker { id: issuer, owner: None, until: None, is_home_only };
             let key = self.keys.create_key(new, maker).await?;
             *open = None;

@@ -12,6 +12,7 @@
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
 //! | `login_certificates` | the certificates that saved logins pin |
 //! | `temporary` | read-only sign-ins while one of two machines is off |
+//! | `setup_keys` | the end of the key that a setup link gave |
 //! | `refusals` | the words with which a caller is refused |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
@@ -28,6 +29,7 @@ mod refusals;
 mod secret;
 mod selections;
 mod sessions;
+mod setup_keys;
 mod shares;
 mod signins;
 mod temporary;
@@ -355,12 +357,13 @@ impl Keys {
         result
     }
 
-    /// Revokes links whose targets are gone. Deletes expired sign-in codes, and keys that ended long ago.
+    /// Revokes links whose targets are gone, and old setup keys. Deletes expired sign-in codes, and keys that ended long ago.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let links = self.sweep_links().await;
         let mut result = links.and(self.sweep_sign_ins().await);
         result = result.and(self.sweep_folders().await);
         result = result.and(self.sweep_ended_links().await);
+        result = result.and(Box::pin(self.end_setup_keys()).await);
         let long_ago = listed_since();
         for stored in self.records.scan::<Key>().await?.records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {

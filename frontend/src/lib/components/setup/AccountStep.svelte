@@ -1,10 +1,9 @@
 <!-- Creates the owner's account, unless an admin has one. -->
 <script lang="ts">
-	import { onDestroy } from 'svelte';
 	import { goto } from '$app/navigation';
 	import type { UserInfo } from '$lib/api';
 	import { OWNER_PAGES } from '$lib/state/screens';
-	import { createOwner, isAdmin, setupLink, stepHref } from '$lib/state/setup';
+	import { createOwner, isAdmin, stepHref } from '$lib/state/setup';
 	import { Submission } from '$lib/state/submission.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
 	import NewPassword from '../NewPassword.svelte';
@@ -22,8 +21,6 @@
 		await createOwner(name.trim(), password);
 		await goto(stepHref('machines'));
 	});
-
-	onDestroy(() => (setupLink.unusedKeyId = null));
 </script>
 
 {#if owner}

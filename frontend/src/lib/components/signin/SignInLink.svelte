@@ -4,7 +4,6 @@
 	import { api } from '$lib/api';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
-	import { setupLink } from '$lib/state/setup';
 	import { Submission } from '$lib/state/submission.svelte';
 	import NodeText from '../NodeText.svelte';
 	import SignInCard from './SignInCard.svelte';
@@ -25,7 +24,6 @@
 		// The code works once, so a second attempt uses the token that it gave.
 		token ??= await api.access.redeemSignIn(code);
 		if (!(await session.signIn(token, stay))) throw new Error(SPENT);
-		if (isSetup) setupLink.unusedKeyId = token.slice(0, token.indexOf('.'));
 		await leave();
 	});
 </script>

@@ -56,6 +56,9 @@ impl Keys {
             if let Err(error) = self.note_password(&key.id).await {
                 warn!(%error, key = %key.id, "could not record that a password was typed");
             }
+            if let Err(error) = self.end_setup_keys().boxed().await {
+                warn!(%error, "could not end the key of a setup link: the next sweep tries again");
+            }
             Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
         })
     }
