@@ -57,6 +57,18 @@ impl Record for FormerKey {
 
 impl Cbor for FormerKey {}
 
+/// The device or key that issued the sign-in code with this id. The waiting key names only a device's user.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct SignInIssuer(#[n(0)] pub CallerId);
+
+impl Record for SignInIssuer {
+    const PREFIX: &'static str = "access/signin-issuers/";
+    type Key = KeyId;
+}
+
+impl Cbor for SignInIssuer {}
+
 /// The key behind a chosen S3 access key. The record outlives its key, so that no restart creates a revoked key again.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]

@@ -134,7 +134,7 @@ impl GuardedServices {
             return Err(WriteError::Denied(self.refusal("pass these permissions on")).into());
         }
         let key = api::NewKey { name, grants, expires_in_secs, ..api::NewKey::default() };
-        keys.create_sign_in(key, maker, is_alone).await
+        keys.create_sign_in(key, maker, by.clone(), is_alone).await
     }
 
     /// Cancels a code that has not been used.

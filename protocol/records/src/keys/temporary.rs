@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use kepler_types::access::{Grant, Key, KeyId, Right};
+use kepler_types::access::{CallerId, Grant, Key, KeyId, Right};
 use kepler_types::time::{Instant, UnixMillis};
 
 /// The longest life of a key.
@@ -21,8 +21,16 @@ pub struct TemporaryKey {
     pub key: Key,
     /// It is random, so no other node and no later process accepts it.
     pub secret: String,
-    /// The unused one-time code that yields the secret, and its expiry.
-    pub code: Option<(String, UnixMillis)>,
+    /// The unused one-time code that yields the secret.
+    pub code: Option<TemporaryCode>,
+}
+
+/// A one-time code, which ends early with its issuer.
+#[derive(Clone)]
+pub struct TemporaryCode {
+    pub text: String,
+    pub expires: UnixMillis,
+    pub issuer: CallerId,
 }
 
 /// The keys with the times of their creation, oldest first.
@@ -70,7 +78,7 @@ pub fn read_only(grants: Vec<Grant>) -> Vec<Grant> {
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::access::{CallerId, KeyKind};
+    use kepler_types::access::KeyKind;
 
     use super::*;
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
-use kepler_records::keys::spend_sign_in;
-use kepler_types::access::{Key, KeyId, KeyKind};
+use kepler_records::keys::{SignInIssuer, spend_sign_in};
+use kepler_types::access::{CallerId, Key, KeyId, KeyKind};
 use kepler_types::key_records::SignIn;
 use kepler_types::time::UnixMillis;
 use tracing::info;
@@ -54,6 +54,7 @@ impl Keys {
         &self,
         new: api::NewKey,
         maker: Maker,
+        issuer: CallerId,
         is_alone: bool,
     ) -> Result<api::CreatedSignIn, SignInError> {
         let key = self.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
@@ -67,7 +68,7 @@ impl Keys {
         let now = wall_clock();
         let expires = UnixMillis(now.0 + LIFETIME.as_millis() as u64);
         if is_alone {
-            return Ok(self.create_temporary_code(key, expires)?);
+            return Ok(self.create_temporary_code(key, expires, issuer)?);
         }
         self.check_room().await?;
         let stored = self.records.scan::<SignIn>().await?.records;
@@ -77,19 +78,29 @@ impl Keys {
         }
         let id = key.id.clone();
         let code = self.create_master_secret().await?.code(Purpose::SignIn, &id);
+        if issuer != by {
+            self.records.put(&id, &SignInIssuer(issuer), Durability::Quorum).await?;
+        }
         self.records.put(&id, &SignIn { key, expires }, Durability::Quorum).await?;
         Ok(api::CreatedSignIn { id, code, expires })
     }
 
     /// Spends a code, and returns the token of the new key.
     pub async fn redeem_sign_in(&self, code: &str, is_at_home: bool) -> Result<String, SignInError> {
-        if is_at_home && let Some(token) = self.redeem_temporary_code(code) {
+        if is_at_home && let Some(token) = self.redeem_temporary_code(code).await? {
             return Ok(token);
         }
         let master = self.master_secret().await?.ok_or(SignInError::Invalid)?;
         let id = master.read_code(Purpose::SignIn, code).ok_or(SignInError::Invalid)?;
         let stored = self.records.get::<SignIn>(&id).await?.ok_or(SignInError::Invalid)?;
         let SignIn { key, expires } = stored.value.clone();
+        // This node may have missed the issuer's end.
+        self.names.catch_up().await?;
+        if let Some(issuer) = self.records.get::<SignInIssuer>(&id).await?
+            && !self.is_valid_issuer(&issuer.value.0).await?
+        {
+            return Err(SignInError::Invalid);
+        }
         if expires <= wall_clock() || self.in_force(key.clone()).await?.is_none() {
             return Err(SignInError::Invalid);
         }
@@ -102,6 +113,11 @@ impl Keys {
         self.known.forget(&id);
         info!(key = %id, by = %key.made_by, "signed a device in");
         Ok(format!("{id}.{}", master.of(&id)))
+    }
+
+    pub(super) async fn is_valid_issuer(&self, issuer: &CallerId) -> Result<bool, ReadError> {
+        let Some(id) = issuer.key() else { return Ok(true) };
+        Ok(self.key(id).await?.is_some())
     }
 
     /// Cancels an unused code whose key `may_cancel` accepts.
@@ -128,6 +144,12 @@ impl Keys {
         for stored in self.records.scan::<SignIn>().await?.records {
             if stored.value.expires <= wall_clock() && self.looks_after::<SignIn>(&stored.key) {
                 result = result.and(self.records.delete::<SignIn>(&stored.key).await);
+            }
+        }
+        for stored in self.records.scan::<SignInIssuer>().await?.records {
+            // Long after its code, which a node with a late clock would otherwise accept without it.
+            if stored.age(wall_clock()) >= api::DAY && self.looks_after::<SignInIssuer>(&stored.key) {
+                result = result.and(self.records.delete::<SignInIssuer>(&stored.key).await);
             }
         }
         result

@@ -4,15 +4,15 @@
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
-use kepler_records::keys::temporary::TemporaryKey;
-use kepler_types::access::{Key, KeyId};
+use kepler_records::keys::temporary::{TemporaryCode, TemporaryKey};
+use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SealedSecret;
 use kepler_types::record::{self, Singleton};
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
 use super::{Keys, is_same};
-use crate::{WriteError, random};
+use crate::{ReadError, WriteError, random};
 
 /// Why a temporary key is refused a change.
 pub const READ_ONLY_SIGN_IN: &str =
@@ -35,11 +35,7 @@ impl Keys {
     }
 
     /// Keeps a key in memory, and returns its token.
-    pub(super) fn add_temporary(
-        &self,
-        key: Key,
-        code: Option<(String, UnixMillis)>,
-    ) -> Result<String, WriteError> {
+    pub(super) fn add_temporary(&self, key: Key, code: Option<TemporaryCode>) -> Result<String, WriteError> {
         let secret = hex::encode(random::bytes::<32>()?);
         let token = format!("{}.{secret}", key.id);
         info!(key = %key.id, by = %key.made_by, "made a temporary read-only key, since the other member is off");
@@ -52,21 +48,35 @@ impl Keys {
         &self,
         key: Key,
         expires: UnixMillis,
+        issuer: CallerId,
     ) -> Result<api::CreatedSignIn, WriteError> {
         let id = key.id.clone();
         let code = format!("{id}.{}", hex::encode(random::bytes::<16>()?));
-        self.add_temporary(key, Some((code.clone(), expires)))?;
+        self.add_temporary(key, Some(TemporaryCode { text: code.clone(), expires, issuer }))?;
         Ok(api::CreatedSignIn { id, code, expires })
     }
 
     /// Spends such a code, and returns its key's token.
-    pub(super) fn redeem_temporary_code(&self, code: &str) -> Option<String> {
+    pub(super) async fn redeem_temporary_code(&self, code: &str) -> Result<Option<String>, ReadError> {
+        let Some((token, issuer)) = self.take_temporary_code(code) else { return Ok(None) };
+        // A temporary issuer leaves no record of its end, and there is no majority to ask.
+        if let Some(id) = issuer.key()
+            && self.temporary_key(id).is_none()
+            && self.records.get_local::<Key>(id).await?.is_none()
+        {
+            return Ok(None);
+        }
+        Ok(self.is_valid_issuer(&issuer).await?.then_some(token))
+    }
+
+    fn take_temporary_code(&self, code: &str) -> Option<(String, CallerId)> {
         let code = code.trim();
         let id: KeyId = code.split_once('.')?.0.parse().ok()?;
         let mut keys = self.temporary.lock();
         let held = keys.get(&id, self.store.now())?;
-        held.code.take_if(|(issued, expires)| is_same(issued, code) && wall_clock() < *expires)?;
-        Some(format!("{id}.{}", held.secret))
+        let spent =
+            held.code.take_if(|issued| is_same(&issued.text, code) && wall_clock() < issued.expires)?;
+        Some((format!("{id}.{}", held.secret), spent.issuer))
     }
 
     pub(super) fn end_temporary(&self, id: &KeyId) {
