@@ -12,7 +12,7 @@ use kepler_catalog::command::Consistency;
 use kepler_catalog::roster::Roster;
 use kepler_chunks::outlook::{self, Present};
 use kepler_net::swarm::JoinCall;
-use kepler_records::invitation::{revoke, spend};
+use kepler_records::invitation::{closed, revoke, spend};
 use kepler_records::procedure::CallError as _;
 use kepler_replication::{Handles, RosterStatus};
 use kepler_types::access::CallerId;
@@ -134,15 +134,15 @@ impl Invitations {
         })
     }
 
-    /// Revokes every open invitation, whichever member made it.
+    /// Revokes every open invitation, whichever member made it, and closes the used ones.
     pub(crate) async fn revoke_all(&self) -> Result<api::RevokedInvitations, WriteError> {
         if self.names.sync().await? != Consistency::Majority {
             return Err(WriteError::NotReady("too few members are up to find all invitations".to_owned()));
         }
         let now = wall_clock();
         let mut revoked = 0;
-        for stored in self.entries().await?.iter().filter(|stored| stored.value.is_open(now)) {
-            match self.procedures.run(revoke(stored.key.clone(), self.me), None).await {
+        for stored in self.entries().await?.iter().filter(|stored| now < stored.value.expires) {
+            match self.end(stored).await {
                 Ok(false) => {}
                 Ok(true) => revoked += 1,
                 Err(error) if revoked == 0 => return Err(error),
@@ -155,6 +155,28 @@ impl Invitations {
         }
         info!(revoked, "revoked the open invitations");
         Ok(api::RevokedInvitations { revoked })
+    }
+
+    /// Ends the invitations whose makers are no admins any more, so that a promotion does not revive them.
+    pub(crate) async fn end_orphans(&self) -> Result<(), WriteError> {
+        self.names.catch_up().await?;
+        for stored in self.entries().await? {
+            if !self.keys.is_still_admin(&stored.value.made_by).await? {
+                self.end(&stored).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the invitation was unused. A machine that has used it could otherwise ask again, and get newer secrets.
+    async fn end(&self, stored: &StoredRecord<Entry>) -> Result<bool, WriteError> {
+        if stored.value.spent.is_none()
+            && self.procedures.run(revoke(stored.key.clone(), self.me), None).await?
+        {
+            return Ok(true);
+        }
+        self.procedures.change(stored.key.clone(), |entry: Option<Entry>| closed(entry?)).await?;
+        Ok(false)
     }
 
     /// Answers new machines until `stop`.

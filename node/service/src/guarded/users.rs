@@ -63,6 +63,9 @@ impl GuardedServices {
         check_effect(&User { grants: added.clone(), ..before.user.clone() }, &before.user.grants)?;
         added.retain(|grant| !before.user.grants.contains(grant));
         let new_folders = self.missing_folders(&added).boxed().await?;
+        if added.iter().any(|grant| grant.right == Right::Admin) {
+            self.services.invitations.end_orphans().boxed().await?;
+        }
         let after = self.services.keys.change_user(&before, change).boxed().await?;
         // The change is made, and a folder also appears with its first file.
         drop(self.make_folders(new_folders.clone()).boxed().await);
