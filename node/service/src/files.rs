@@ -96,6 +96,12 @@ impl OpenFile {
         Box::pin((self.reader)(range).map(move |piece| piece.map_err(|error| error.of_file(&name))))
     }
 
+    /// The same file, whose reads pass through `wrap`.
+    pub(crate) fn map_bytes(self, wrap: impl Fn(ByteStream) -> ByteStream + Send + Sync + 'static) -> Self {
+        let reader = self.reader;
+        Self { reader: Box::new(move |range| wrap(reader(range))), ..self }
+    }
+
     /// The same file, with another source for its bytes.
     #[must_use]
     pub fn read_by(&self, reader: impl Fn(Range<u64>) -> ByteStream + Send + Sync + 'static) -> Self {

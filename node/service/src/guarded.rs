@@ -5,6 +5,7 @@
 
 mod browsing;
 mod changes;
+mod downloads;
 mod ended_links;
 mod history;
 mod keys;
@@ -325,7 +326,7 @@ impl GuardedServices {
         }
         let file = self.services.files.open(name, version).await?;
         self.confirm_link(Some(&file.version)).await?;
-        Ok(file)
+        Ok(self.file_until_revoked(file))
     }
 
     /// The head of a name, read from a majority.

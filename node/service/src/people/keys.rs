@@ -467,6 +467,21 @@ impl Keys {
         Ok(false)
     }
 
+    /// Whether this node knows that a key, or one of its creators, is revoked. Expiry does not count.
+    pub(crate) async fn is_chain_revoked(&self, id: &KeyId) -> Result<bool, ReadError> {
+        let mut id = id.clone();
+        for _ in 0..=MAX_CREATORS {
+            // The key is read first, because a revocation deletes it.
+            let stored = self.records.get_local::<Key>(&id).await?;
+            if self.is_revoked(&id).await? {
+                return Ok(true);
+            }
+            let Some(CallerId::Key(creator)) = stored.map(|stored| stored.value.made_by) else { break };
+            id = creator;
+        }
+        Ok(false)
+    }
+
     /// Whether a key is revoked, by this node's catalog.
     async fn is_revoked(&self, id: &KeyId) -> Result<bool, ReadError> {
         Ok(self.records.get_local::<Revocation>(id).await?.is_some())
