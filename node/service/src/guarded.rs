@@ -127,9 +127,18 @@ impl GuardedServices {
                 }
                 found => matches!(found, Ok(None)),
             },
-            None => self.granted.is_cancelled(),
+            None => self.granted.is_cancelled() || self.has_lost_public_grant().await,
         };
         if is_revoked { Err(RevokedKeyError) } else { Ok(()) }
+    }
+
+    /// Whether the caller came in by public grants, of which one has ended. `get` allows nothing that is checked twice.
+    async fn has_lost_public_grant(&self) -> bool {
+        if self.caller.id != CallerId::Anyone || self.caller.knows_cluster {
+            return false;
+        }
+        let Ok(public) = self.services.keys.public().await else { return false };
+        self.caller.grants.iter().any(|grant| grant.right != Right::Get && !public.contains(grant))
     }
 
     /// Fails if the caller is a link whose file or folder has ended. Call it after a read, with the `version` if one was
