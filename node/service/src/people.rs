@@ -32,7 +32,7 @@ impl PeopleServices {
         let keys = Arc::new(Keys::new(storage));
         Self {
             first_run: Arc::new(FirstRun::new(storage, keys.clone())),
-            approvals: Approvals::new(storage),
+            approvals: Approvals::new(storage, keys.clone()),
             syncs: Arc::new(Syncs::new(storage, keys.clone())),
             keys,
         }

@@ -24,7 +24,7 @@ pub struct Approval(pub Vec<Digest>);
 
 impl Record for Approval {
     const PREFIX: &'static str = "sync/approvals/";
-    /// The account, a slash, and a random id.
+    /// The account, the approving caller and a random id, with slashes between them.
     type Key = String;
 }
 

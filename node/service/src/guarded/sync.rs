@@ -70,7 +70,7 @@ impl GuardedServices {
             return Ok(());
         }
         let approval = Approval(versions.iter().map(|(name, version)| digest(name, *version)).collect());
-        self.services.approvals.add(&self.account().await?, approval).await
+        self.services.approvals.add(&self.account().await?, &self.caller.id, approval).await
     }
 
     /// Those of `versions` whose deletion a user has approved, and that the caller may read.

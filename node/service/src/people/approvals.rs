@@ -6,10 +6,11 @@ use std::sync::Arc;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::approvals::{Approval, Digest, LIFETIME};
-use kepler_types::access::CallerId;
+use kepler_types::access::{CallerId, KeyId};
 use kepler_types::record;
 use tokio::sync::Mutex;
 
+use super::keys::Keys;
 use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError, random};
 
@@ -17,19 +18,25 @@ use crate::{Limits, ReadError, WriteError, random};
 pub(crate) struct Approvals {
     names: Arc<Names>,
     records: Records,
+    keys: Arc<Keys>,
     limits: Limits,
     /// Held from counting to writing, so that concurrent requests to this node cannot exceed the caps.
     adding: Mutex<()>,
 }
 
 impl Approvals {
-    pub fn new(storage: &Storage) -> Self {
+    pub fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
         let Storage { names, records, limits, .. } = storage.clone();
-        Self { names, records, limits, adding: Mutex::default() }
+        Self { names, records, keys, limits, adding: Mutex::default() }
     }
 
-    /// Stores an approval, which counts against the cap of `account`.
-    pub async fn add(&self, account: &CallerId, approval: Approval) -> Result<(), WriteError> {
+    /// Stores an approval of `maker`, which counts against the cap of `account`.
+    pub async fn add(
+        &self,
+        account: &CallerId,
+        maker: &CallerId,
+        approval: Approval,
+    ) -> Result<(), WriteError> {
         let _turn = self.adding.lock().await;
         let key_prefix = format!("{account}/");
         if self.records.count::<Approval>(&key_prefix).await? >= self.limits.approvals_of_a_user
@@ -38,17 +45,29 @@ impl Approvals {
             let why = "too many deletions were approved within 30 days: other machines will ask about these";
             return Err(WriteError::Denied(why.to_owned()));
         }
-        let key = format!("{key_prefix}{:032x}", random::id()?);
+        let key = format!("{key_prefix}{maker}/{:032x}", random::id()?);
         self.records.put(&key, &approval, Durability::Quorum).await.map(drop)
     }
 
-    /// Those of `wanted` that are approved.
+    /// Those of `wanted` that are approved by a key that was not revoked since.
     pub async fn find(&self, wanted: &BTreeSet<Digest>) -> Result<BTreeSet<Digest>, ReadError> {
         self.names.catch_up().await?;
         let now = wall_clock();
-        let stored = self.records.scan::<Approval>().await?.records.into_iter();
-        let approved = stored.filter(|stored| stored.age(now) < LIFETIME).flat_map(|stored| stored.value.0);
-        Ok(approved.filter(|digest| wanted.contains(digest)).collect())
+        let mut approved = BTreeSet::new();
+        for stored in self.records.scan::<Approval>().await?.records {
+            let found: Vec<Digest> =
+                stored.value.0.iter().copied().filter(|digest| wanted.contains(digest)).collect();
+            if found.is_empty() || stored.age(now) >= LIFETIME {
+                continue;
+            }
+            if let Some(maker) = maker_of(&stored.key)
+                && self.keys.is_chain_revoked(&maker).await?
+            {
+                continue;
+            }
+            approved.extend(found);
+        }
+        Ok(approved)
     }
 
     /// Deletes the approvals that have expired.
@@ -63,4 +82,9 @@ impl Approvals {
         }
         Ok(())
     }
+}
+
+/// The access key in the key of an approval's record. Earlier releases have only the account there.
+fn maker_of(key: &str) -> Option<KeyId> {
+    key.rsplit('/').nth(1)?.parse().ok()
 }
