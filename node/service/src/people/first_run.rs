@@ -36,14 +36,16 @@ enum Recipient {
 struct OpenCode {
     secret: SetupCode,
     recipient: Recipient,
+    /// That of the master secret, since a reset of the keys ends the code.
+    generation: u64,
 }
 
 impl OpenCode {
-    fn new(recipient: Recipient, now: UnixMillis) -> Result<Self, WriteError> {
+    fn new(recipient: Recipient, generation: u64, now: UnixMillis) -> Result<Self, WriteError> {
         // With 96 bits the link fits into a line of 80 columns.
         let code = format!("{PREFIX}{}", hex::encode(random::bytes::<12>()?));
         let expires = UnixMillis(now.0 + LIFETIME.as_millis() as u64);
-        Ok(Self { secret: SetupCode::new(code, expires), recipient })
+        Ok(Self { secret: SetupCode::new(code, expires), recipient, generation })
     }
 
     fn accepts(&self, code: &str, now: UnixMillis) -> bool {
@@ -102,12 +104,15 @@ impl FirstRun {
         Box::pin(async move {
             let mut open = self.open.lock().await;
             let accepted = open.as_ref().filter(|open| open.accepts(code, wall_clock()));
-            let recipient = &accepted.ok_or(SignInError::InvalidSetup)?.recipient;
+            let OpenCode { recipient, generation, .. } = accepted.ok_or(SignInError::InvalidSetup)?;
             let issuer = match recipient {
                 Recipient::Admin(id) => id.clone(),
                 Recipient::Log => CallerId::Root,
             };
-            if !self.is_new(recipient).await? || !self.keys.is_still_admin(&issuer).await? {
+            if !self.is_new(recipient).await?
+                || !self.keys.is_still_admin(&issuer).await?
+                || self.keys.generation().await? != *generation
+            {
                 *open = None;
                 return Err(SignInError::InvalidSetup);
             }
@@ -131,7 +136,8 @@ impl FirstRun {
         if !self.is_new(&recipient).await? {
             return Ok(None);
         }
-        Ok(Some(open.insert(OpenCode::new(recipient, wall_clock())?).secret.clone()))
+        let generation = self.keys.generation().await?;
+        Ok(Some(open.insert(OpenCode::new(recipient, generation, wall_clock())?).secret.clone()))
     }
 
     /// Whether the cluster is new enough for this recipient. A node that joins or lags only looks new, so it catches up.
@@ -171,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_code_lasts_a_day() {
-        let open = OpenCode::new(Recipient::Log, UnixMillis(0)).unwrap();
+        let open = OpenCode::new(Recipient::Log, 0, UnixMillis(0)).unwrap();
         assert!(open.accepts(&open.secret.code, UnixMillis(86_399_999)));
         assert!(!open.accepts(&open.secret.code, UnixMillis(86_400_000)));
     }

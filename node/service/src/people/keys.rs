@@ -7,6 +7,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | this file, `known`, `secret`, `aliases` | whether a key is in force; its cache; its secret; chosen S3 credentials |
+//! | `master`, `reset` | the record of the master secret; ending all keys after a theft |
 //! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
 //! | `ended_links` | the links that stay listed after their file or folder is gone |
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
@@ -23,9 +24,11 @@ mod folders;
 mod known;
 mod links;
 mod login_certificates;
+mod master;
 mod memberships;
 mod passwords;
 mod refusals;
+mod reset;
 mod secret;
 mod selections;
 mod sessions;
@@ -52,8 +55,8 @@ use kepler_store::Store;
 use kepler_types::access::{
     Caller, CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right,
 };
-use kepler_types::key_records::{Author, LastUse, RestoredSecret, Revocation, SealedSecret};
-use kepler_types::record::{Record, Singleton};
+use kepler_types::key_records::{Author, LastUse, RestoredSecret, Revocation};
+use kepler_types::record::Record;
 use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
 use parking_lot::Mutex;
@@ -64,8 +67,8 @@ pub use self::known::ChosenKey;
 use self::known::KnownKeys;
 pub use self::passwords::PasswordError;
 use self::passwords::Passwords;
+use self::secret::Purpose;
 pub use self::secret::is_same;
-use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
 pub use self::temporary::READ_ONLY_SIGN_IN;
 use crate::storage::{Names, Procedures, Records, Storage};
@@ -82,12 +85,6 @@ const MAX_CREATORS: usize = 8;
 
 /// Only admins create keys once the cluster has this many.
 const MAX_KEYS: u64 = 10_000;
-
-/// What health says while the master secret is not encrypted with the first cluster key.
-const SEALED_BEFORE: &str = "the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY: keep that key \
- configured until this message disappears, or all access keys stop working";
-const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
- it accepts only the API token";
 
 /// The creator of a new key, and what the key inherits from it.
 pub(crate) struct Maker {
@@ -140,7 +137,7 @@ impl Keys {
     /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
     pub fn secret<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<String>, ReadError>> {
         Box::pin(async move {
-            if let Some(held) = self.temporary_key(id) {
+            if let Some(held) = self.current_temporary_key(id).await? {
                 return Ok(Some(held.secret));
             }
             let Some(master) = self.master_secret().await? else { return Ok(None) };
@@ -373,28 +370,6 @@ impl Keys {
         result
     }
 
-    /// A warning for health, if all keys could stop working.
-    pub(crate) async fn at_risk(&self) -> Option<&'static str> {
-        let sealed = self.records.get_local::<SealedSecret>(&Singleton).await.ok()??;
-        match Secret::open(&sealed.value.0, &self.known.cluster_keys()) {
-            Some((_, true)) => None,
-            Some((_, false)) => Some(SEALED_BEFORE),
-            None => Some(SEALED_BY_OTHERS),
-        }
-    }
-
-    /// Encrypts a secret for a record. It uses the master secret, so a new cluster key changes nothing.
-    pub(crate) async fn seal(&self, plain: &[u8]) -> Result<Vec<u8>, WriteError> {
-        secret::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
-    }
-
-    pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
-        let opened = self.master_secret().await?.and_then(|master| secret::open(&master.0, sealed));
-        opened.ok_or_else(|| {
-            ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
-        })
-    }
-
     /// Makes `secret` prove a key from a backup.
     pub(crate) async fn restore_secret(&self, id: &KeyId, secret: &str) -> Result<(), WriteError> {
         if self.secret(id).await?.as_deref() != Some(secret) {
@@ -489,7 +464,7 @@ impl Keys {
 
     /// A key that is neither revoked nor expired, whatever became of its creator.
     async fn valid_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        if let Some(held) = self.temporary_key(id) {
+        if let Some(held) = self.current_temporary_key(id).await? {
             return Ok(Some(held.key).filter(|key| !key.has_ended(wall_clock())));
         }
         if self.is_revoked(id).await? {
@@ -501,58 +476,6 @@ impl Keys {
             known => known,
         };
         Ok(stored.map(|stored| stored.value).filter(|key| key.id == *id && !key.has_ended(wall_clock())))
-    }
-
-    /// The secret from which those of new keys are derived; `None` before the first key is created.
-    async fn master_secret(&self) -> Result<Option<Secret>, ReadError> {
-        let now = self.store.now();
-        if let Some(known) = self.known.secret(now) {
-            return Ok(known);
-        }
-        let opened = self.records.get_local_first::<SealedSecret>(&Singleton).await?.map(|sealed| {
-            let why = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does \
-             not have";
-            let opened = Secret::open(&sealed.value.0, &self.known.cluster_keys());
-            opened.map(|(secret, _)| secret).ok_or_else(|| ReadError::NotReady(why.to_owned()))
-        });
-        let secret = opened.transpose()?;
-        self.known.learn_secret(secret.clone(), now);
-        Ok(secret)
-    }
-
-    /// The master secret, which is generated if there is none. Of two nodes that do so at once, one wins.
-    async fn create_master_secret(&self) -> Result<Secret, WriteError> {
-        if let Some(secret) = self.master_secret().await? {
-            return Ok(secret);
-        }
-        let sealed = Secret::draw().and_then(|secret| secret.seal(&self.known.cluster_keys()));
-        let drawn = SealedSecret(sealed.map_err(WriteError::Store)?);
-        self.procedures
-            .update(Singleton, move |stored: Option<SealedSecret>| Ok(stored.or_else(|| Some(drawn.clone()))))
-            .await?;
-        self.known.forget_secret();
-        let created = self.master_secret().await?;
-        created.ok_or_else(|| {
-            WriteError::NotReady("the master secret of the access keys was not found".to_owned())
-        })
-    }
-
-    pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
-        let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
-        let keys = self.known.cluster_keys();
-        if let Some((secret, false)) = Secret::open(&sealed.value.0, &keys)
-            && self.looks_after::<SealedSecret>(&Singleton)
-        {
-            let resealed = SealedSecret(secret.seal(&keys).map_err(WriteError::Store)?);
-            let change = move |stored: Option<SealedSecret>| {
-                Ok(stored
-                    .filter(|stored| [&sealed.value, &resealed].contains(&stored))
-                    .map(|_| resealed.clone()))
-            };
-            self.procedures.update(Singleton, change).await?;
-            info!("re-encrypted the master secret with the first CLUSTER_KEY");
-        }
-        Ok(())
     }
 
     fn looks_after<R: Record>(&self, key: &R::Key) -> bool {

@@ -7,13 +7,13 @@ use hashlink::LruCache;
 use kepler_api::ChosenId;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
+use kepler_records::keys::MasterSecrets;
 use kepler_records::sharing::person::Person;
 use kepler_types::access::{Caller, Grant, KeyId, Owner, User};
 use kepler_types::time::{Instant, UnixMillis};
 use parking_lot::Mutex;
 
 use super::FRESH;
-use super::secret::Secret;
 
 /// How often it is written down that a key was used.
 const WRITTEN_EVERY: Duration = Duration::from_secs(3600);
@@ -40,7 +40,9 @@ pub struct KnownKeys(Mutex<KeyCaches>);
 
 struct KeyCaches {
     cluster_keys: Vec<ClusterKey>,
-    secret: Option<(Instant, Option<Secret>)>,
+    masters: Option<(Instant, Option<Arc<MasterSecrets>>)>,
+    /// The generation of the master secret under which the rest was cached.
+    generation: u64,
     public: Option<(Instant, Vec<Grant>)>,
     callers: LruCache<KeyId, (Instant, Option<Caller>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
@@ -57,7 +59,8 @@ impl Default for KeyCaches {
     fn default() -> Self {
         Self {
             cluster_keys: Vec::new(),
-            secret: None,
+            masters: None,
+            generation: 0,
             public: None,
             callers: LruCache::new(MOST),
             key_secrets: LruCache::new(MOST),
@@ -84,26 +87,37 @@ fn is_fresh(at: Instant, now: Instant) -> bool {
 impl KnownKeys {
     pub fn set_cluster_keys(&self, keys: Vec<ClusterKey>) {
         let mut known = self.0.lock();
-        (known.cluster_keys, known.secret) = (keys, None);
+        known.cluster_keys = keys;
+        known.masters = None;
     }
 
     pub fn cluster_keys(&self) -> Vec<ClusterKey> {
         self.0.lock().cluster_keys.clone()
     }
 
-    /// The secret never changes once there is one.
-    pub fn secret(&self, now: Instant) -> Option<Option<Secret>> {
+    pub fn masters(&self, now: Instant) -> Option<Option<Arc<MasterSecrets>>> {
         let known = self.0.lock();
-        let (at, secret) = known.secret.as_ref()?;
-        (secret.is_some() || is_fresh(*at, now)).then(|| secret.clone())
+        let (at, masters) = known.masters.as_ref()?;
+        is_fresh(*at, now).then(|| masters.clone())
     }
 
-    pub fn learn_secret(&self, secret: Option<Secret>, now: Instant) {
-        self.0.lock().secret = Some((now, secret));
+    pub fn learn_masters(&self, masters: Option<Arc<MasterSecrets>>, now: Instant) {
+        self.0.lock().masters = Some((now, masters));
     }
 
-    pub fn forget_secret(&self) {
-        self.0.lock().secret = None;
+    pub fn forget_masters(&self) {
+        self.0.lock().masters = None;
+    }
+
+    /// Returns whether the generation has changed, in which case all keys are forgotten.
+    pub fn enter_generation(&self, generation: u64) -> bool {
+        let mut known = self.0.lock();
+        if known.generation == generation {
+            return false;
+        }
+        let cluster_keys = std::mem::take(&mut known.cluster_keys);
+        *known = KeyCaches { cluster_keys, generation, ..KeyCaches::default() };
+        true
     }
 
     pub fn key_secret(&self, id: &KeyId, now: Instant) -> Option<String> {

@@ -33,6 +33,14 @@ impl Keys {
         Ok(pin_of(&Certificate::derive(secrets.first().ok_or_else(missing)?)))
     }
 
+    /// Replaces all certificates by a new one, which it returns.
+    pub(crate) async fn replace_login_certificate(&self) -> Result<LoginCertificate, WriteError> {
+        let secret = random::bytes::<32>()?;
+        let drawn = LoginSecrets(vec![self.seal(&secret).await?.into()]);
+        self.procedures.change(Singleton, move |_: Option<LoginSecrets>| Some(drawn.clone())).await?;
+        Ok(pin_of(&Certificate::derive(&secret)))
+    }
+
     /// The certificate that a client asks for with this ALPN name; `None` if it is not this cluster's.
     pub async fn login_certificate(&self, protocol: &[u8]) -> Result<Option<Certificate>, ReadError> {
         let secrets = self.login_secrets().await?;

@@ -5,7 +5,9 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKe
 use aws_lc_rs::{constant_time, hmac};
 use kepler_api::ChosenId;
 use kepler_base::config::ClusterKey;
+use kepler_records::keys::MasterSecrets;
 use kepler_types::access::{KeyId, KeyKind};
+use kepler_types::key_records::SealedSecret;
 
 /// What the cluster key is for here, and what the secret is sealed with.
 const PURPOSE: &[u8] = b"kepler-access-v1";
@@ -29,14 +31,6 @@ pub enum Purpose {
 }
 
 impl Secret {
-    /// A new one.
-    ///
-    /// # Errors
-    /// The system gives no randomness.
-    pub fn draw() -> anyhow::Result<Self> {
-        random().map(Self)
-    }
-
     /// The secret of a key: HMAC-SHA-256 of its id, in hexadecimal.
     pub fn of(&self, id: &KeyId) -> String {
         hex::encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), id.as_str().as_bytes()))
@@ -71,20 +65,17 @@ impl Secret {
         let (id, secret) = code.trim().split_once('.')?;
         id.parse().ok().filter(|id| is_same(&self.derive(purpose, id), secret))
     }
+}
 
-    /// Sealed by the first of the cluster's keys.
-    ///
-    /// # Errors
-    /// The system gives no randomness.
-    pub fn seal(&self, keys: &[ClusterKey]) -> anyhow::Result<Vec<u8>> {
-        seal(keys.first().map_or(&NO_KEY, ClusterKey::expose), &self.0)
-    }
+/// Encrypts the master secrets with the first cluster key. Fails if the system gives no randomness.
+pub fn seal_masters(masters: &MasterSecrets, keys: &[ClusterKey]) -> anyhow::Result<SealedSecret> {
+    seal(keys.first().map_or(&NO_KEY, ClusterKey::expose), &masters.to_bytes()).map(SealedSecret)
+}
 
-    /// Opens it, and says whether the first of the keys sealed it. None if no key did.
-    pub fn open(sealed: &[u8], keys: &[ClusterKey]) -> Option<(Self, bool)> {
-        let mut keys = keys.iter().map(ClusterKey::expose).chain([&NO_KEY]).enumerate();
-        keys.find_map(|(number, key)| Some((Self(open(key, sealed)?.try_into().ok()?), number == 0)))
-    }
+/// Decrypts them, and says whether the first of the keys did. `None` if no key does.
+pub fn open_masters(sealed: &SealedSecret, keys: &[ClusterKey]) -> Option<(MasterSecrets, bool)> {
+    let mut keys = keys.iter().map(ClusterKey::expose).chain([&NO_KEY]).enumerate();
+    keys.find_map(|(number, key)| Some((MasterSecrets::from_bytes(&open(key, &sealed.0)?)?, number == 0)))
 }
 
 /// Encrypts `plain` with a cluster key or the master secret. Fails if the system gives no randomness.
@@ -134,20 +125,19 @@ mod tests {
 
     #[test]
     fn it_is_opened_by_the_key_that_sealed_it_and_known_to_need_a_new_seal() {
-        let secret = Secret::draw().unwrap();
-        let sealed = secret.seal(&[key("aa")]).unwrap();
-        let open = |keys: &[ClusterKey]| Secret::open(&sealed, keys).map(|(opened, first)| (opened.0, first));
-        assert_eq!(open(&[key("aa")]), Some((secret.0, true)));
-        assert_eq!(open(&[key("bb"), key("aa")]), Some((secret.0, false)));
-        assert_eq!(open(&[key("bb")]), None);
-        let open_cluster = secret.seal(&[]).unwrap();
-        assert_eq!(
-            Secret::open(&open_cluster, &[]).map(|(opened, first)| (opened.0, first)),
-            Some((secret.0, true))
-        );
-        assert!(!Secret::open(&open_cluster, &[key("aa")]).unwrap().1, "a key came later");
-        for damaged in [&sealed[..20], &[], &[0; 60]] {
-            assert!(Secret::open(damaged, &[key("aa")]).is_none());
+        let masters = MasterSecrets::new([7; 32]);
+        let sealed = seal_masters(&masters, &[key("aa")]).unwrap();
+        let open = |sealed: &SealedSecret, keys: &[ClusterKey]| {
+            open_masters(sealed, keys).map(|(opened, first)| (opened.current, first))
+        };
+        assert_eq!(open(&sealed, &[key("aa")]), Some((masters.current, true)));
+        assert_eq!(open(&sealed, &[key("bb"), key("aa")]), Some((masters.current, false)));
+        assert_eq!(open(&sealed, &[key("bb")]), None);
+        let open_cluster = seal_masters(&masters, &[]).unwrap();
+        assert_eq!(open(&open_cluster, &[]), Some((masters.current, true)));
+        assert!(!open(&open_cluster, &[key("aa")]).unwrap().1, "a key came later");
+        for damaged in [&sealed.0[..20], &[], &[0; 60]] {
+            assert_eq!(open(&SealedSecret(damaged.to_vec()), &[key("aa")]), None);
         }
     }
 

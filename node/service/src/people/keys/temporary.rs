@@ -28,10 +28,24 @@ impl Keys {
         self.temporary.lock().get(id, self.store.now()).cloned()
     }
 
+    /// The same, unless a reset has reached this node since the key was made.
+    pub(super) async fn current_temporary_key(&self, id: &KeyId) -> Result<Option<TemporaryKey>, ReadError> {
+        if self.temporary_key(id).is_none() {
+            return Ok(None);
+        }
+        Box::pin(self.generation()).await?;
+        Ok(self.temporary_key(id))
+    }
+
     /// Whether a sign-in gets a temporary key now.
     pub(crate) async fn signs_in_alone(&self, is_at_home: bool) -> Result<bool, WriteError> {
         let any_name = record::name_of::<SealedSecret>(&Singleton)?;
-        Ok(is_at_home && Box::pin(self.names.is_last_of_two(&any_name)).await)
+        let is_alone = is_at_home && Box::pin(self.names.is_last_of_two(&any_name)).await;
+        if is_alone {
+            // An earlier reset that this node noticed only later would end the new key.
+            Box::pin(self.generation()).await?;
+        }
+        Ok(is_alone)
     }
 
     /// Keeps a key in memory, and returns its token.

@@ -1,0 +1,160 @@
+//! Reads, creates and replaces the master secret, and encrypts stored secrets with it.
+
+use std::sync::Arc;
+
+use kepler_records::keys::MasterSecrets;
+use kepler_records::keys::temporary::TemporaryKeys;
+use kepler_types::key_records::SealedSecret;
+use kepler_types::record::Singleton;
+use tracing::info;
+
+use super::Keys;
+use super::secret::{self, Secret, open_masters, seal_masters};
+use crate::{AdminError, ReadError, WriteError, random};
+
+/// What health says while the master secret is not encrypted with the first cluster key.
+const SEALED_BEFORE: &str = "the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY: keep that key \
+ configured until this message disappears, or all access keys stop working";
+const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
+ it accepts only the API token";
+
+const UNFINISHED_RESET: &str = "a reset of the keys has not finished, so some old credentials may still work: unless it is \
+ running, repeat `kepler key reset` with the API token";
+
+impl Keys {
+    /// A warning for health, if all keys could stop working or a reset was interrupted.
+    pub(crate) async fn at_risk(&self) -> Option<&'static str> {
+        let sealed = self.records.get_local::<SealedSecret>(&Singleton).await.ok()??;
+        match open_masters(&sealed.value, &self.known.cluster_keys()) {
+            Some((masters, true)) => masters.is_resetting.then_some(UNFINISHED_RESET),
+            Some((_, false)) => Some(SEALED_BEFORE),
+            None => Some(SEALED_BY_OTHERS),
+        }
+    }
+
+    /// Encrypts a secret for a record. It uses the master secret, so a new cluster key changes nothing.
+    pub(crate) async fn seal(&self, plain: &[u8]) -> Result<Vec<u8>, WriteError> {
+        secret::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
+    }
+
+    pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
+        let opened = self.masters().await?.and_then(|masters| {
+            std::iter::once(&masters.current)
+                .chain(&masters.earlier)
+                .find_map(|key| secret::open(key, sealed))
+        });
+        opened.ok_or_else(|| {
+            ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
+        })
+    }
+
+    /// The secret from which those of keys are derived; `None` before the first key is created.
+    pub(super) async fn master_secret(&self) -> Result<Option<Secret>, ReadError> {
+        Ok(self.masters().await?.map(|masters| Secret(masters.current)))
+    }
+
+    /// The master secret, which is generated if there is none. Of two nodes that do so at once, one wins.
+    pub(super) async fn create_master_secret(&self) -> Result<Secret, WriteError> {
+        if let Some(secret) = self.master_secret().await? {
+            return Ok(secret);
+        }
+        let drawn = self.sealed(&MasterSecrets::new(random::bytes()?))?;
+        self.procedures
+            .update(Singleton, move |stored: Option<SealedSecret>| Ok(stored.or_else(|| Some(drawn.clone()))))
+            .await?;
+        self.known.forget_masters();
+        let created = self.master_secret().await?;
+        created.ok_or_else(|| {
+            WriteError::NotReady("the master secret of the access keys was not found".to_owned())
+        })
+    }
+
+    pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
+        let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
+        if let Some((masters, false)) = open_masters(&sealed.value, &self.known.cluster_keys())
+            && self.looks_after::<SealedSecret>(&Singleton)
+            && self.swap_masters(sealed.value, &masters).await?
+        {
+            info!("re-encrypted the master secret with the first CLUSTER_KEY");
+        }
+        Ok(())
+    }
+
+    /// The number of resets in this node's catalog. If it has changed, what this node holds in memory ends.
+    pub(crate) async fn generation(&self) -> Result<u64, ReadError> {
+        match self.records.get_local::<SealedSecret>(&Singleton).await? {
+            Some(sealed) => Ok(self.adopt(&sealed.value)?.generation),
+            None => Ok(0),
+        }
+    }
+
+    /// Replaces the master secret of this generation. The secrets `in_use` stay readable.
+    pub(crate) async fn begin_reset(&self, generation: u64, in_use: &[Vec<u8>]) -> Result<(), AdminError> {
+        self.create_master_secret().await?;
+        let drawn = random::bytes()?;
+        let is_needed = |key: &[u8; 32]| in_use.iter().any(|sealed| secret::open(key, sealed).is_some());
+        self.change_masters(generation, |masters| masters.replaced_by(drawn, is_needed)).await
+    }
+
+    /// Records that the reset which led to this generation is complete.
+    pub(crate) async fn finish_reset(&self, generation: u64) -> Result<(), AdminError> {
+        self.change_masters(generation, |masters| MasterSecrets { is_resetting: false, ..masters }).await
+    }
+
+    async fn change_masters(
+        &self,
+        generation: u64,
+        change: impl FnOnce(MasterSecrets) -> MasterSecrets,
+    ) -> Result<(), AdminError> {
+        if let Some(stored) = self.records.get::<SealedSecret>(&Singleton).await? {
+            let masters = self.opened(&stored.value)?;
+            if masters.generation == generation && self.swap_masters(stored.value, &change(masters)).await? {
+                return Ok(());
+            }
+        }
+        Err(AdminError::Conflict("the master secret was changed meanwhile".to_owned()))
+    }
+
+    /// Stores `masters` unless the record differs from `before`, and returns whether it did.
+    async fn swap_masters(&self, before: SealedSecret, masters: &MasterSecrets) -> Result<bool, WriteError> {
+        let after = self.sealed(masters)?;
+        let swap = move |stored: Option<SealedSecret>| {
+            let stored = stored?;
+            (stored == before || stored == after).then(|| after.clone())
+        };
+        Ok(self.procedures.change(Singleton, swap).await?.is_some())
+    }
+
+    async fn masters(&self) -> Result<Option<Arc<MasterSecrets>>, ReadError> {
+        let now = self.store.now();
+        if let Some(known) = self.known.masters(now) {
+            return Ok(known);
+        }
+        let masters = match self.records.get_local_first::<SealedSecret>(&Singleton).await? {
+            Some(sealed) => Some(Arc::new(self.adopt(&sealed.value)?)),
+            None => None,
+        };
+        self.known.learn_masters(masters.clone(), now);
+        Ok(masters)
+    }
+
+    /// Decrypts the record. After a reset, it drops the caches and the temporary keys.
+    fn adopt(&self, sealed: &SealedSecret) -> Result<MasterSecrets, ReadError> {
+        let masters = self.opened(sealed)?;
+        let mut temporary = self.temporary.lock();
+        if self.known.enter_generation(masters.generation) {
+            *temporary = TemporaryKeys::default();
+        }
+        Ok(masters)
+    }
+
+    fn opened(&self, sealed: &SealedSecret) -> Result<MasterSecrets, ReadError> {
+        let why = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have";
+        let opened = open_masters(sealed, &self.known.cluster_keys());
+        opened.map(|(masters, _)| masters).ok_or_else(|| ReadError::NotReady(why.to_owned()))
+    }
+
+    fn sealed(&self, masters: &MasterSecrets) -> Result<SealedSecret, WriteError> {
+        seal_masters(masters, &self.known.cluster_keys()).map_err(WriteError::Store)
+    }
+}
