@@ -173,6 +173,11 @@ impl RestoreRun {
             }
             bytes => settings = minicbor::decode(&bytes?).map_err(failed)?,
         }
+        self.backups.past.sync_with_majority().await.map_err(failed)?;
+        if self.backups.keys.generation().await.map_err(failed)? > 0 {
+            settings = settings.without_credentials();
+            self.report.warn("this cluster's keys were reset, so no keys or passwords are restored").await;
+        }
         for name in self.backups.taken_names(&settings).await.map_err(failed)? {
             let problem =
                 "another user has or had this name, so the old password, devices and keys do not come back";

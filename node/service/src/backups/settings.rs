@@ -72,6 +72,15 @@ impl Settings {
         Self { secrets, keys, buckets, users, chosen_keys, ..Self::default() }
     }
 
+    /// Leaves out all that proves an identity. A thief may know it, or have written it into the repository.
+    pub fn without_credentials(mut self) -> Self {
+        for user in self.users.values_mut() {
+            user.password = None;
+            user.welcome = None;
+        }
+        Self { secrets: BTreeMap::new(), keys: Vec::new(), chosen_keys: None, login_secrets: None, ..self }
+    }
+
     /// The buckets with object lock.
     pub fn locked_buckets(&self) -> Vec<Name> {
         self.buckets
