@@ -1,9 +1,13 @@
 //! Handlers that create, list and revoke keys, and report the caller's permissions.
 
 use kepler_api::endpoint::{
-    CreateCredentials, CreateKey, GetLogin, GetMe, IssueLoginCertificate, ListKeys, RevokeKey,
+    CreateCredentials, CreateKey, GetLogin, GetMe, IssueLoginCertificate, ListKeys, PreviewKeyReset,
+    ResetKeys, RevokeKey,
 };
-use kepler_api::{CreatedKey, Keys, LoginCertificate, LoginInfo, Me, NewCredentials, NewKey};
+use kepler_api::{
+    CreatedKey, KeyResetOutcome, KeyResetPreview, KeyResetRequest, Keys, LoginCertificate, LoginInfo, Me,
+    NewCredentials, NewKey,
+};
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
 use kepler_service::GuardedServices;
@@ -83,4 +87,16 @@ pub(crate) fn check_lifetime(secs: Option<u64>) -> Result<(), Failure> {
 
 pub(crate) async fn revoke(call: Call, params: RevokeKey) -> Result<(), Failure> {
     Ok(call.services.revoke_key(&params.id).await?)
+}
+
+pub(crate) async fn preview_reset(call: Call, _: PreviewKeyReset) -> Result<KeyResetPreview, Failure> {
+    Ok(call.services.preview_key_reset().await?)
+}
+
+pub(crate) async fn reset(
+    call: Call,
+    _: ResetKeys,
+    request: KeyResetRequest,
+) -> Result<KeyResetOutcome, Failure> {
+    Ok(call.services.reset_keys(request.generation).await?)
 }

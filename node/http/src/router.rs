@@ -79,6 +79,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(keys::create),
         handle_json(keys::create_credentials),
         handle(keys::revoke),
+        handle(keys::preview_reset),
+        handle_json(keys::reset),
         handle_json(shares::create),
         handle(shares::get),
         handle_json(shares::change),

@@ -8,6 +8,7 @@ mod changes;
 mod downloads;
 mod ended_links;
 mod history;
+mod key_reset;
 mod keys;
 mod listing;
 mod object_versions;

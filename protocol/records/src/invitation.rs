@@ -8,9 +8,6 @@ use kepler_types::time::UnixMillis;
 use crate::procedure::Procedure;
 use crate::records::update;
 
-/// The claim of a used invitation that cannot be repeated. It is no digest, so every release refuses all machines.
-const CLOSED: &str = "closed";
-
 /// Spends an invitation, and returns the name under which its machine is welcomed.
 ///
 /// A machine that asks again has its mark written again. The first attempt may have got no answer, and could still lose to
@@ -30,14 +27,6 @@ pub fn spend(
         update(&calls, &request.secret.digest(), change).await?;
         Ok(answer)
     })
-}
-
-/// A used invitation whose machine cannot ask for the secrets again; `None` if no machine has used it.
-pub fn closed(mut entry: Entry) -> Option<Entry> {
-    // The claim of a revoked invitation is empty.
-    let spent = entry.spent.as_mut().filter(|spent| !spent.claim.is_empty())?;
-    CLOSED.clone_into(&mut spent.claim);
-    Some(entry)
 }
 
 /// Revokes the invitation with this digest through `node`, and returns whether it exists and no machine has used it.

@@ -306,6 +306,12 @@ def invitations(_):
 
 
 @scenario
+def key_reset(_):
+    admin("GET /v1/key-reset")
+    admin("POST /v1/key-reset", {"generation": 7}, status=409)
+
+
+@scenario
 def quotas(_):
     admin("PUT /v1/quotas/{name}", {"bytes": 1 << 30}, name="anna/")
     member("GET /v1/quotas")

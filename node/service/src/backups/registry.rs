@@ -159,6 +159,13 @@ impl Backups {
         Ok(self.describe(name, backup, state).await?)
     }
 
+    pub(crate) async fn pause_all(&self) -> Result<(), WriteError> {
+        for backup in self.records.scan::<Backup>().await?.records {
+            self.change(&backup.value, Box::new(|state| Some(state.pause()))).await?;
+        }
+        Ok(())
+    }
+
     /// Permits this cluster to continue a repository that it has restored.
     pub(super) async fn note_restored(&self, repository: Id) -> io::Result<()> {
         if !self.has_restored(repository).await? {

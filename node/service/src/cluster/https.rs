@@ -106,6 +106,31 @@ impl Https {
         self.status().await
     }
 
+    /// Drops the ACME account, and asks for a certificate with a new key. Returns a warning if that has to wait.
+    pub(crate) async fn replace_keys(&self) -> Result<Option<String>, AdminError> {
+        let forget = |stored: Option<Renewal>| {
+            let mut renewal = stored?;
+            renewal.account = None;
+            renewal.order = None;
+            renewal.challenge = None;
+            renewal.finalized = None;
+            Some(renewal)
+        };
+        let Some(renewal) = self.procedures.change(Singleton, forget).await? else { return Ok(None) };
+        if !renewal.is_enabled {
+            // Turning https on would serve it again.
+            self.records.delete::<IssuedCertificate>(&Singleton).await?;
+            return Ok(None);
+        }
+        match self.renew().await {
+            Ok(_) => Ok(None),
+            Err(AdminError::Conflict(why)) => {
+                Ok(Some(format!("https keeps its old key until you run `kepler https renew`: {why}")))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     pub(crate) async fn disable(&self) -> Result<HttpsStatus, AdminError> {
         let disable = |stored: Option<Renewal>| {
             let mut renewal = stored?;

@@ -12,7 +12,7 @@ use kepler_catalog::command::Consistency;
 use kepler_catalog::roster::Roster;
 use kepler_chunks::outlook::{self, Present};
 use kepler_net::swarm::JoinCall;
-use kepler_records::invitation::{closed, revoke, spend};
+use kepler_records::invitation::{revoke, spend};
 use kepler_records::procedure::CallError as _;
 use kepler_replication::{Handles, RosterStatus};
 use kepler_types::access::CallerId;
@@ -37,6 +37,9 @@ use crate::{ReadError, WriteError};
 
 /// Requests to join that are decided at once. Each costs a majority read before its secret is known to be valid.
 const REDEEMING: usize = 4;
+
+/// How long a used invitation is kept after its expiry, for the review after a theft.
+const USED_KEPT_FOR: Duration = Duration::from_secs(30 * 86_400);
 
 /// The name of the machine in the forecast of an invitation.
 const NEWCOMER: &str = "the-new-machine";
@@ -175,8 +178,33 @@ impl Invitations {
         {
             return Ok(true);
         }
-        self.procedures.change(stored.key.clone(), |entry: Option<Entry>| closed(entry?)).await?;
+        let me = self.me;
+        let used_at = stored.written_at;
+        let close = move |entry: Option<Entry>| Some(entry?.closed_by(me, used_at));
+        self.procedures.change(stored.key.clone(), close).await?;
         Ok(false)
+    }
+
+    pub(crate) async fn count_open(&self) -> Result<u64, ReadError> {
+        Ok(self.entries().await?.iter().filter(|stored| stored.value.is_open(wall_clock())).count() as u64)
+    }
+
+    /// The invitations that machines have used, the latest last.
+    pub(crate) async fn used(&self) -> Result<Vec<api::UsedInvitation>, ReadError> {
+        let mut used = Vec::new();
+        for stored in self.entries().await? {
+            // Closing writes the record again, and makes the time of its use the expiry.
+            let used_at = stored.written_at.min(stored.value.expires);
+            used.extend(stored.value.used_by().map(|node| api::UsedInvitation::new(node, used_at)));
+        }
+        used.sort_by_key(|invitation| invitation.used_at);
+        Ok(used)
+    }
+
+    /// Whether this node is in the middle of a rotation.
+    pub(crate) fn has_several_secrets(&self) -> bool {
+        let secrets = self.secrets.lock();
+        secrets.cluster_keys.len() > 1 || secrets.api_tokens.expose().len() > 1
     }
 
     /// Answers new machines until `stop`.
@@ -234,6 +262,10 @@ impl Invitations {
         let now = wall_clock();
         let mut result = Ok(());
         for stored in self.entries().await?.iter().filter(|stored| stored.value.expires <= now) {
+            let expired_for = Duration::from_millis(now.0 - stored.value.expires.0);
+            if stored.value.used_by().is_some() && expired_for < USED_KEPT_FOR {
+                continue;
+            }
             if record::name_of::<Entry>(&stored.key).is_ok_and(|name| self.names.looks_after(&name)) {
                 result = result.and(self.records.delete::<Entry>(&stored.key).await);
             }
@@ -255,7 +287,9 @@ impl Invitations {
 
     /// The names given to invited machines, which may not have started yet.
     async fn promised_names(&self) -> Result<BTreeSet<NodeId>, ReadError> {
-        Ok(self.entries().await?.into_iter().filter_map(|stored| Some(stored.value.spent?.name)).collect())
+        let mut entries = self.entries().await?;
+        entries.retain(|stored| wall_clock() < stored.value.expires);
+        Ok(entries.into_iter().filter_map(|stored| Some(stored.value.spent?.name)).collect())
     }
 
     /// Tells what the cluster knows of a name now.

@@ -161,6 +161,8 @@ does POST /v1/cluster/release?plan=a
 does PUT /v1/cluster/redundancy {"redundancy": "copies"}
 does POST /v1/invitations {}
 does DELETE /v1/invitations
+does GET /v1/key-reset
+does POST /v1/key-reset {"generation": 7}
 does GET /v1/backups
 does POST /v1/backups {"name": "a", "target": "node-a:/a", "secrets": {"password": "a"}}
 does POST /v1/backups/a {"task": "run"}

@@ -1,0 +1,155 @@
+//! `kepler key reset`: replaces the master secret, and ends all that a stolen machine could prove.
+//!
+//! No step is undone, and a repeat runs all of them again. Health reports a reset that was interrupted.
+
+use futures::FutureExt as _;
+use kepler_alerts::records::Alert;
+use kepler_api::{KeyResetOutcome, KeyResetPreview, KeyResetReview};
+use kepler_backup::schedule::Backup;
+use kepler_records::dynamic_dns::DynamicDnsRecord;
+use kepler_records::https::{IssuedCertificate, Renewal};
+use kepler_types::access::{Key, KeyKind, Right};
+use kepler_types::level;
+use kepler_types::record::Singleton;
+use tracing::warn;
+
+use super::GuardedServices;
+use crate::storage::Records;
+use crate::{AdminError, ReadError, Services, WriteError};
+
+/// How often a reset looks for keys that were created while it revoked the others.
+const MAX_ROUNDS: usize = 8;
+
+impl GuardedServices {
+    pub async fn preview_key_reset(&self) -> Result<KeyResetPreview, AdminError> {
+        self.check_operator().await?;
+        let services = &self.services;
+        let mut preview = KeyResetPreview::default();
+        preview.generation = check_ready(services).boxed().await?;
+        preview.invitations = services.invitations.count_open().await?;
+        preview.review = review(services).boxed().await?;
+        for stored in services.records.scan::<Key>().await?.records {
+            if let Ok(None) = services.keys.key(&stored.key).await {
+                continue;
+            }
+            match stored.key.kind() {
+                KeyKind::Key if stored.value.is_device() => preview.devices += 1,
+                KeyKind::Key => preview.keys += 1,
+                KeyKind::Link => preview.links += 1,
+                KeyKind::Public => preview.public_folders += 1,
+            }
+        }
+        Ok(preview)
+    }
+
+    /// Resets the keys, unless that was done since the preview of this generation. It goes on if the client hangs up.
+    pub async fn reset_keys(&self, generation: u64) -> Result<KeyResetOutcome, AdminError> {
+        self.check_operator().await?;
+        if check_ready(&self.services).boxed().await? != generation {
+            return Err(AdminError::Conflict("the keys were reset since this preview".to_owned()));
+        }
+        // This node has caught up only now, and may have missed the end of the caller's key.
+        self.check_operator().await?;
+        let own_key = match self.caller.id.key() {
+            Some(id) => self.services.keys.stored_key(id).await?,
+            None => None,
+        };
+        warn!(by = %self.caller.id, "resetting all keys");
+        let services = self.services.clone();
+        let task = tokio::spawn(async move {
+            let outcome = reset(&services, generation, own_key).boxed().await;
+            outcome.inspect_err(|error| warn!(%error, "could not finish the reset of the keys"))
+        });
+        task.await.map_err(|panic| WriteError::Store(panic.into()))?
+    }
+}
+
+/// Catches up with a majority, and returns the number of resets so far.
+async fn check_ready(services: &Services) -> Result<u64, AdminError> {
+    if services.invitations.has_several_secrets() {
+        let why = "this node has more than one CLUSTER_KEY or API_TOKEN, and an old one would reveal the new keys: finish \
+                   the rotation on all nodes first";
+        return Err(AdminError::Conflict(why.to_owned()));
+    }
+    services.names.check_caught_up()?;
+    services.past.sync_with_majority().await?;
+    services.names.requires(level::KEY_RESET).await?;
+    Ok(services.keys.generation().await?)
+}
+
+async fn reset(
+    services: &Services,
+    generation: u64,
+    own_key: Option<Key>,
+) -> Result<KeyResetOutcome, AdminError> {
+    let Services { keys, backups, past, .. } = services;
+    backups.pause_all().boxed().await?;
+    let in_use = sealed_secrets(&services.records).boxed().await?;
+    keys.begin_reset(generation, &in_use).boxed().await?;
+    past.sync_with_majority().await?;
+    keys.outlast_caches().await;
+
+    end_all_keys(services).boxed().await?;
+    keys.erase_key_secrets().boxed().await?;
+    services.invitations.revoke_all().boxed().await?;
+    // An old key may have added or resumed one until now.
+    backups.pause_all().boxed().await?;
+    let warning = services.https.replace_keys().boxed().await?;
+    let review = review(services).boxed().await?;
+
+    let token = match own_key {
+        Some(old) => Some(keys.create_successor(old).boxed().await?),
+        None => None,
+    };
+    // Late, because a saved login needs the old certificate to repeat the reset.
+    let certificate = keys.replace_login_certificate().boxed().await?;
+    keys.finish_reset(generation + 1).boxed().await?;
+    let mut outcome = KeyResetOutcome::new(certificate, review);
+    outcome.token = token;
+    outcome.warnings.extend(warning);
+    Ok(outcome)
+}
+
+/// A key can set a password, and a password yields a key. So this ends both until no key is left.
+async fn end_all_keys(services: &Services) -> Result<(), AdminError> {
+    for _ in 0..MAX_ROUNDS {
+        services.keys.sign_out_everyone().boxed().await?;
+        services.past.sync_with_majority().await?;
+        if !services.keys.revoke_all().boxed().await? {
+            return Ok(());
+        }
+    }
+    Err(AdminError::Conflict("a client keeps creating keys: cut off access from outside".to_owned()))
+}
+
+/// The encrypted secrets that can outlive a reset.
+async fn sealed_secrets(records: &Records) -> Result<Vec<Vec<u8>>, ReadError> {
+    let mut sealed = Vec::new();
+    sealed.extend(records.scan::<Backup>().await?.records.into_iter().map(|backup| backup.value.sealed));
+    sealed.extend(records.scan::<Alert>().await?.records.into_iter().map(|alert| alert.value.sealed));
+    sealed.extend(records.get::<IssuedCertificate>(&Singleton).await?.map(|issued| issued.value.sealed));
+    sealed.extend(records.get::<Renewal>(&Singleton).await?.and_then(|renewal| renewal.value.account));
+    sealed
+        .extend(records.get::<DynamicDnsRecord>(&Singleton).await?.map(|dns| dns.value.settings.sealed_url));
+    Ok(sealed)
+}
+
+async fn review(services: &Services) -> Result<KeyResetReview, AdminError> {
+    let mut review = KeyResetReview::default();
+    for member in services.names.voters() {
+        review.members.push(member);
+        if !services.names.is_reachable(&member) {
+            review.absent_members.push(member);
+        }
+    }
+    for person in services.keys.people().await? {
+        if person.caller().may_all(Right::Admin, "") {
+            review.admins.push(person.user.name.clone());
+        }
+        review.users.push(person.info());
+    }
+    review.used_invitations = services.invitations.used().await?;
+    review.alerts = services.alerts.list().await?.into_iter().map(|alert| alert.info).collect();
+    review.backups = services.backups.list().await?;
+    Ok(review)
+}
