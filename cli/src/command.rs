@@ -237,6 +237,9 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Key(args::Key::Create(create)) => keys::create(&client, output, create).await,
         Command::Key(args::Key::List) => keys::list(&client, output).await,
         Command::Key(args::Key::Revoke { ids }) => keys::revoke(&client, output, &ids).await,
+        Command::Key(args::Key::Reset { yes, dry_run }) => {
+            keys::reset::run(&client, output, yes, dry_run).await
+        }
         Command::Access(flags) => sharing::run(&client, output, flags).await,
         Command::User(command) => user::run(&client, output, command).await,
         Command::Open => web_links::open(&client, output).await,

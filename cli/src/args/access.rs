@@ -32,6 +32,20 @@ pub enum Key {
         #[arg(required = true, value_name = "ID", value_parser = parse_key)]
         ids: Vec<String>,
     },
+    /// End every key, device, link and invitation after a theft.
+    ///
+    /// Replaces the master secret, removes all second factors and the passwords of admins, and pauses the backups. Files,
+    /// users and shared folders stay. First forget the stolen machine, and rotate CLUSTER_KEY and API_TOKEN.
+    #[command(after_help = "Example:
+  kepler key reset --dry-run")]
+    Reset {
+        /// Do not ask. A script needs this.
+        #[arg(long, short)]
+        yes: bool,
+        /// Only show what would end, and what would stay.
+        #[arg(short = 'n', long)]
+        dry_run: bool,
+    },
     /// Print a new CLUSTER_KEY, the secret that all nodes of a cluster share.
     #[command(after_help = "Example:
   (umask 077; kepler key generate > cluster.key) && CLUSTER_KEY_FILE=cluster.key kepler node --node-id node-a")]

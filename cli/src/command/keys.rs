@@ -1,6 +1,7 @@
 //! `kepler key create`, `list` and `revoke`, and `share`.
 
 mod ended_links;
+pub mod reset;
 
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
