@@ -12,6 +12,7 @@
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `credentials`, `key_reset` | chosen S3 credentials; replacing the master secret |
+//! | `second_factor` | authenticator apps and recovery codes |
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
@@ -60,6 +61,7 @@ mod problems;
 mod recent_files;
 mod recovery;
 mod redundancy;
+mod second_factor;
 mod setup;
 mod shares;
 mod sharing;
@@ -104,6 +106,7 @@ pub use recent_files::*;
 pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
+pub use second_factor::*;
 use serde::{Deserialize, Serialize};
 pub use setup::*;
 pub use shares::*;

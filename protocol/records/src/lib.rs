@@ -6,6 +6,7 @@
 //! | [`records`] | reading typed records, and the safe way to change one |
 //! | [`invitation`], [`keys`] | spending invitations and sign-in codes, and binding share links |
 //! | [`attempts`], [`https`] | how often a password may be tried; when a certificate is ordered |
+//! | [`second_factor`] | which codes of an authenticator app are accepted, and how often one may be tried |
 //! | [`dynamic_dns`] | which node points the cluster's name at itself, and when |
 //! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
@@ -30,5 +31,6 @@ pub mod multipart;
 pub mod procedure;
 pub mod records;
 pub mod rename;
+pub mod second_factor;
 pub mod sharing;
 pub mod syncs;
