@@ -110,6 +110,17 @@ impl Record for FileTracking {
 
 record::marker_encoding!(FileTracking);
 
+/// Says that a user has or had a second factor, so that a new member needs [its level](crate::level::SECOND_FACTOR).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SecondFactorUse;
+
+impl Record for SecondFactorUse {
+    const PREFIX: &'static str = "access/factor-use";
+    type Key = Singleton;
+}
+
+record::marker_encoding!(SecondFactorUse);
+
 /// The master secret from which the secrets of all keys are derived, encrypted with a cluster key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedSecret(pub Vec<u8>);

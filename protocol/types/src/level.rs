@@ -115,6 +115,9 @@ pub const LOGIN_CERTIFICATE: Level = 10;
 /// A member follows a replaced master secret, and runs no paused backup.
 pub const KEY_RESET: Level = 10;
 
+/// A member asks for a user's second factor. A cluster in which one was ever turned on requires this level for joining.
+pub const SECOND_FACTOR: Level = 10;
+
 /// A member says in its statement where it would answer for the local name, confirms its cluster to a web page, and refuses
 /// home-only keys from outside. An earlier release passes that statement on unchanged.
 pub const LOCAL_NAMES: Level = 10;

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use kepler_types::identity::DatabaseId;
+use kepler_types::key_records::SecondFactorUse;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
+use kepler_types::record::{self, Singleton};
 
 use super::held::{ACCEPTOR, CurrentRoster};
 use super::propose::REPEAT_WITHIN;
@@ -57,6 +59,7 @@ impl Council {
             Question::Join { entry, replication_factor, ring_version } => {
                 let is_in_use = self.has_default_history() || tracks_files(storage)?;
                 let required = match self.roster().and_then(|roster| roster.redundancy) {
+                    _ if uses_second_factors(storage)? => level::SECOND_FACTOR,
                     _ if self.roster().is_some_and(|roster| roster.arrangement.is_in_use()) => {
                         level::ARRANGEMENT
                     }
@@ -147,7 +150,9 @@ impl Council {
             return Answer::refused(why);
         }
         let is_arranged = !roster.arrangement.is_default() || roster.sole_holder().is_some();
-        if theirs.is_none() && (roster.redundancy.is_some() || is_arranged) {
+        let needs_known_level =
+            roster.redundancy.is_some() || is_arranged || required >= level::SECOND_FACTOR;
+        if theirs.is_none() && needs_known_level {
             return Answer::later("gossip has not shown which release it runs yet");
         }
         self.queue_change(change, Duration::ZERO, REPEAT_WITHIN);
@@ -405,4 +410,9 @@ impl Council {
 /// The current roster, with its floor if known.
 fn learned(held: &CurrentRoster) -> Answer {
     Answer::Learned { decided: held.decided.clone(), floor: held.floor.known.clone() }
+}
+
+fn uses_second_factors(storage: &dyn Storage) -> Result<bool> {
+    let name = record::name_of::<SecondFactorUse>(&Singleton).expect("its prefix is a name");
+    Ok(!storage.survivors(&name)?.is_empty())
 }
