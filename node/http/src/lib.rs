@@ -13,7 +13,7 @@
 //! | `filter`, `answer`, [`url`] | an operation's warp filter; the results of handlers; names and versions as text |
 //! | [`files`], `pages`, `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
-//! | `cluster`, `keys`, `users`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
+//! | `cluster`, `keys`, `users`, `second_factors`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `recent_files`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
@@ -56,6 +56,7 @@ mod records;
 mod router;
 pub mod routes;
 mod search;
+mod second_factors;
 mod settings;
 mod shares;
 mod sharing;

@@ -21,7 +21,7 @@ use crate::routes::Resource;
 use crate::{
     AuthenticatedRequest, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover,
     history, https, invitations, keys, multipart, offsite, openapi, pages, quotas, recent_files, recipes,
-    records, search, shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
+    records, search, second_factors, shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -108,6 +108,12 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(users::password),
         handle_json(users::confirm_password),
         handle(users::authors),
+        handle_json(second_factors::sign_in),
+        handle(second_factors::list),
+        handle(second_factors::seed),
+        handle_json(second_factors::enable),
+        handle_json(second_factors::disable),
+        handle(second_factors::remove),
         handle(quotas::list),
         handle_json(quotas::set),
         handle(quotas::remove),

@@ -5,10 +5,10 @@ use kepler_api::endpoint::{CancelSignIn, CreateSetupCode, CreateSignIn, GetSetup
 use kepler_service::{FirstRun, PasswordError, SignInError};
 use warp::http::header;
 
-use crate::Call;
 use crate::access::{key, unauthorized};
 use crate::error::Failure;
 use crate::keys::{check_lifetime, key_maker};
+use crate::{Call, second_factors};
 
 pub(crate) async fn create(
     call: Call,
@@ -76,6 +76,7 @@ impl From<PasswordError> for Failure {
             }
             PasswordError::Length => Self::bad_parameter(error.to_string()).because("password-length"),
             PasswordError::Busy => Self::too_many(error.to_string()),
+            PasswordError::SecondFactor(error) => second_factors::failure(&error, unauthorized),
             PasswordError::Write(error) => error.into(),
             PasswordError::Read(error) => error.into(),
         }

@@ -8,9 +8,9 @@ use kepler_api::endpoint::{
 use kepler_service::PasswordError;
 use kepler_types::access::KeyId;
 
-use crate::Call;
 use crate::error::Failure;
 use crate::guard::Arrival;
+use crate::{Call, second_factors};
 
 pub(crate) async fn list(call: Call, _: ListUsers) -> Result<api::Users, Failure> {
     Ok(call.services.users().await?)
@@ -45,8 +45,16 @@ pub(crate) async fn sign_in(
     _: CreateSession,
     new: api::NewSession,
 ) -> Result<api::Token, Failure> {
+    create_session(call, new, None).await
+}
+
+pub(crate) async fn create_session(
+    call: Call,
+    new: api::NewSession,
+    otp: Option<String>,
+) -> Result<api::Token, Failure> {
     let Arrival { client, is_at_home, is_by_local_name, .. } = call.arrival;
-    let token = call.shared.services.keys.sign_in(new, client, is_at_home, is_by_local_name).await?;
+    let token = call.shared.services.keys.sign_in(new, otp, client, is_at_home, is_by_local_name).await?;
     Ok(api::Token { token })
 }
 
@@ -70,10 +78,11 @@ pub(crate) async fn confirm_password(
     call.services.confirm_password(&typed.password).await.map_err(refuse_password)
 }
 
-fn refuse_password(error: PasswordError) -> Failure {
+pub(crate) fn refuse_password(error: PasswordError) -> Failure {
     match error {
         // 401 would say that the device is signed out.
         PasswordError::Wrong => Failure::forbidden("the current password is wrong").of_kind("wrong-password"),
+        PasswordError::SecondFactor(error) => second_factors::failure(&error, |why| Failure::forbidden(why)),
         other => other.into(),
     }
 }

@@ -15,6 +15,7 @@ mod object_versions;
 mod offsite;
 mod purging;
 mod retention;
+mod second_factors;
 mod shares;
 mod sharing;
 mod sync;

@@ -61,7 +61,9 @@ pub use self::history::object_versions::Removal;
 pub use self::history::reader::HistoryError;
 pub use self::history::restore::{Restore, RestoreStream, Subject};
 pub use self::initial_key::InitialKeyCreator;
-pub use self::people::keys::{ChosenKey, Keys, PasswordError, READ_ONLY_SIGN_IN, SignInError, is_same};
+pub use self::people::keys::{
+    ChosenKey, Keys, PasswordError, READ_ONLY_SIGN_IN, SecondFactorError, SignInError, is_same,
+};
 pub use self::people::{FirstRun, Syncs};
 pub use self::services::Services;
 pub use self::storage::chains::{VersionPage, VersionQuery, VersionRow};

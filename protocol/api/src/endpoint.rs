@@ -21,6 +21,7 @@ mod files;
 mod history;
 mod offsite;
 mod operation;
+mod second_factor;
 mod sharing;
 mod sync;
 mod target;
@@ -36,6 +37,7 @@ pub use self::files::*;
 pub use self::history::*;
 pub use self::offsite::*;
 pub use self::operation::{Audience, Header, Method, Operation, Parameter, ValueKind};
+pub use self::second_factor::*;
 pub use self::sharing::*;
 pub use self::sync::*;
 pub use self::target::Arguments;
@@ -172,6 +174,9 @@ operations! {
 
     CreateShare, GetShare, ChangeShare, ListEndedLinks, ConfirmPassword, CreateCredentials,
     IssueLoginCertificate, GetLogin,
+
+    CreateSecondFactorSession, ListSecondFactors, CreateSecondFactorSeed, EnableSecondFactor,
+    DisableSecondFactor, RemoveSecondFactor,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     GetSummary, GetAddress,

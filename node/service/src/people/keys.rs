@@ -14,6 +14,7 @@
 //! | `login_certificates` | the certificates that saved logins pin |
 //! | `temporary` | read-only sign-ins while one of two machines is off |
 //! | `setup_keys` | the end of the key that a setup link gave |
+//! | `second_factors` | the codes that a sign-in needs besides the password |
 //! | `refusals` | the words with which a caller is refused |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
@@ -29,6 +30,7 @@ mod memberships;
 mod passwords;
 mod refusals;
 mod reset;
+mod second_factors;
 mod secret;
 mod selections;
 mod sessions;
@@ -67,6 +69,8 @@ pub use self::known::ChosenKey;
 use self::known::KnownKeys;
 pub use self::passwords::PasswordError;
 use self::passwords::Passwords;
+pub use self::second_factors::SecondFactorError;
+use self::second_factors::UnstoredAttempts;
 use self::secret::Purpose;
 pub use self::secret::is_same;
 pub use self::signins::SignInError;
@@ -107,6 +111,7 @@ pub struct Keys {
     known: KnownKeys,
     temporary: Mutex<TemporaryKeys>,
     passwords: Passwords,
+    unstored_attempts: UnstoredAttempts,
     limits: Limits,
     /// Whether the links of earlier releases have been bound.
     has_bound_links: AtomicBool,
@@ -124,6 +129,7 @@ impl Keys {
             known: KnownKeys::default(),
             temporary: Mutex::default(),
             passwords: Passwords::default(),
+            unstored_attempts: UnstoredAttempts::default(),
             limits,
             has_bound_links: AtomicBool::new(false),
         }

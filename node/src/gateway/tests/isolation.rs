@@ -77,6 +77,13 @@ does POST /v1/signins/redeem {"code": "$DEVICE.a"}
 does POST /v1/unlock {"token": "$DEVICE.a", "password": "a"}
 does POST /v1/sessions {"user": "anna", "password": "a new password", "code": "$DEVICE.a"}
 does POST /v1/password {"current": "a guess", "new": "a new password"}
+does POST /v1/sessions/second-factor {"session": {"user": "anna", "password": "a guess"}, "otp": "123456"}
+open GET /v1/second-factors
+open POST /v1/second-factor/seed
+does POST /v1/second-factor/enable {"password": "a guess", "secret": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", "otp": "123456"}
+does POST /v1/second-factor/disable {"password": "a guess", "otp": "123456"}
+does DELETE /v1/second-factors/anna
+does DELETE /v1/second-factors/ben
 open GET /metrics
 does HEAD /v1/files/anna/a
 does GET /v1/stat/anna/a

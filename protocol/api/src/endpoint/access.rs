@@ -307,7 +307,7 @@ endpoint! {
 endpoint! {
     /// Exchanges a user's name and password for a token.
     ///
-    /// With a welcome code, this sets the password.
+    /// With a welcome code, this sets the password. For a user with a second factor, the response is 401 `code-required`.
     pub struct CreateSession;
     Post "/v1/sessions": Json<api::NewSession> => Json<api::Token>,
     audience: Audience::Public,

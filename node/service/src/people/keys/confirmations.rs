@@ -2,7 +2,6 @@
 
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
-use kepler_records::attempts::Budget;
 use kepler_records::keys::TypedPassword;
 use kepler_types::access::{KeyId, UserName};
 
@@ -17,9 +16,7 @@ impl Keys {
         name: &UserName,
         password: &str,
     ) -> Result<(), PasswordError> {
-        self.verify(self.user(name), password, &[Budget::Key(device.clone())])
-            .await?
-            .ok_or(PasswordError::Wrong)?;
+        self.verify_on_device(device, name, password).await?;
         Ok(self.note_password(device).await?)
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use aws_lc_rs::constant_time;
 use kepler_records::attempts::{Attempts, Budget};
+use kepler_records::second_factor::password_mark;
 use kepler_types::access::{KeyId, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, PasswordHash};
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use tracing::info;
 use unicode_normalization::UnicodeNormalization as _;
 
 use super::secret::Purpose;
-use super::{Keys, is_same};
+use super::{Keys, SecondFactorError, is_same};
 use crate::{ReadError, WriteError, random};
 
 /// The most checks that wait for their hash.
@@ -34,6 +35,8 @@ const BLANK: PasswordHash = PasswordHash {
     salt: [0; 16],
     hash: [0; 32],
 };
+
+const _: () = assert!(!password_mark::is_on(BLANK));
 
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
@@ -60,6 +63,8 @@ pub enum PasswordError {
     /// Too many checks are waiting.
     #[error("this node is checking too many passwords: try again in a moment")]
     Busy,
+    #[error(transparent)]
+    SecondFactor(#[from] SecondFactorError),
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]

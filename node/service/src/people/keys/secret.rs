@@ -28,6 +28,8 @@ pub enum Purpose {
     SignIn,
     /// Choosing a user's password once.
     Welcome,
+    /// The same for a user with a second factor. A release that would not ask for it does not know these codes.
+    WelcomeWithFactor,
 }
 
 impl Secret {
@@ -43,6 +45,7 @@ impl Secret {
             Purpose::Locked => ("locked", 32),
             Purpose::SignIn => ("sign-in", 16),
             Purpose::Welcome => ("welcome", 16),
+            Purpose::WelcomeWithFactor => ("welcome-with-factor", 16),
         };
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), format!("{label}/{id}").as_bytes());
         hex::encode(&tag.as_ref()[..bytes])

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
 use kepler_records::attempts::Budget;
+use kepler_records::second_factor::{SecondFactorRecord, password_mark};
 use kepler_types::access::{
     CallerId, KeyId, MAX_NAME_CHARS, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, Owner, PasswordHash, User,
     UserName,
@@ -19,10 +20,12 @@ use super::{Keys, Maker, PasswordError};
 use crate::{ReadError, WriteError};
 
 impl Keys {
-    /// Checks a password, or sets it by a welcome code. Returns the token of a new device key.
+    /// Checks a password, or sets it by a welcome code. Either needs `otp` if the user has a second factor.
+    /// Returns the token of a new device key.
     pub fn sign_in(
         &self,
         new: api::NewSession,
+        otp: Option<String>,
         client: IpAddr,
         is_at_home: bool,
         is_home_only: bool,
@@ -32,15 +35,17 @@ impl Keys {
             let is_alone = new.code.is_none() && self.signs_in_alone(is_at_home).await?;
             let lookup = if is_alone { self.local_user(&name).boxed() } else { self.user(&name).boxed() };
             let user = match &new.code {
-                Some(code) => self.spend_welcome(&name, code, &new.password).await?,
-                None => self
-                    .verify(lookup, &new.password, &Budget::of_sign_in(&name, client, is_at_home))
-                    .await?
-                    .ok_or_else(|| {
+                Some(code) => self.spend_welcome(&name, code, &new.password, otp.as_deref()).boxed().await?,
+                None => {
+                    let budgets = Budget::of_sign_in(&name, client, is_at_home);
+                    let Some(user) = self.verify(lookup, &new.password, &budgets).await? else {
                         // The name is not logged: people type their password there.
                         info!(%client, "refused a wrong name or password");
-                        PasswordError::WrongUserOrPassword
-                    })?,
+                        return Err(PasswordError::WrongUserOrPassword);
+                    };
+                    self.check_second_factor(&user, otp.as_deref(), is_alone).boxed().await?;
+                    user
+                }
             };
             let owner = Owner { name: user.name, id: user.id.clone(), is_device: true, epoch: user.epoch };
             let maker =
@@ -70,12 +75,9 @@ impl Keys {
         name: &UserName,
         change: api::PasswordChange,
     ) -> Result<(), PasswordError> {
-        let user = self
-            .verify(self.user(name), &change.current, &[Budget::Key(device.clone())])
-            .await?
-            .ok_or(PasswordError::Wrong)?;
-        let old = user.password;
-        let new = self.hash_new(&change.new).await?;
+        let old = self.verify_on_device(device, name, &change.current).await?.password;
+        check_length(&change.new)?;
+        let new = self.hash_new(&change.new, old.is_some_and(password_mark::is_on)).await?;
         let kept = change.sign_out_others.then(|| device.clone());
         let user = self.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
         self.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;
@@ -106,8 +108,20 @@ impl Keys {
         Ok(())
     }
 
+    /// The user whose device is `device`, if this is their password.
+    pub(super) async fn verify_on_device(
+        &self,
+        device: &KeyId,
+        name: &UserName,
+        password: &str,
+    ) -> Result<User, PasswordError> {
+        self.verify(self.user(name), password, &[Budget::Key(device.clone())])
+            .await?
+            .ok_or(PasswordError::Wrong)
+    }
+
     /// The user that `lookup` finds, if this is their password.
-    pub(super) async fn verify(
+    async fn verify(
         &self,
         lookup: impl Future<Output = Result<Option<User>, ReadError>>,
         password: &str,
@@ -116,7 +130,7 @@ impl Keys {
         let mut user = None;
         let stored = async {
             user = lookup.await?;
-            Ok(user.as_ref().and_then(|user| user.password))
+            Ok(user.as_ref().and_then(|user| user.password).map(password_mark::remove))
         };
         let matches = self.passwords.check(budgets, self.store.now(), password, stored).await?;
         Ok(user.filter(|_| matches))
@@ -127,14 +141,24 @@ impl Keys {
         name: &UserName,
         code: &str,
         password: &str,
+        otp: Option<&str>,
     ) -> Result<User, PasswordError> {
-        let code = self.master_secret().await?.and_then(|master| master.read_code(Purpose::Welcome, code));
+        let master = self.master_secret().await?.ok_or(PasswordError::UnknownCode)?;
+        let purposes = [Purpose::Welcome, Purpose::WelcomeWithFactor];
+        let code = purposes.into_iter().find_map(|purpose| master.read_code(purpose, code));
         let code = code.ok_or(PasswordError::UnknownCode)?;
         // Checked first, so that an old code costs no hash.
         if !self.is_welcome(name, &code).await? {
             return Err(PasswordError::UnknownCode);
         }
-        let hash = self.hash_new(password).await?;
+        check_length(password)?;
+        let user = self.user(name).await?.ok_or(PasswordError::UnknownCode)?;
+        let factor = self.records.get::<SecondFactorRecord>(&user.id).await?;
+        let is_marked = factor.is_some();
+        if let Some(factor) = factor {
+            self.check_code(name, factor, otp, false).await?;
+        }
+        let hash = self.hash_new(password, is_marked).await?;
         // The issuer may have been removed while the hash waited for its turn.
         if !self.is_welcome(name, &code).await? {
             return Err(PasswordError::UnknownCode);
@@ -144,10 +168,13 @@ impl Keys {
             .ok_or(PasswordError::UnknownCode)
     }
 
-    async fn hash_new(&self, password: &str) -> Result<PasswordHash, PasswordError> {
-        if !(MIN_PASSWORD_CHARS..=MAX_PASSWORD_CHARS).contains(&password.chars().count()) {
-            return Err(PasswordError::Length);
-        }
-        Ok(self.passwords.hash(password).await?)
+    async fn hash_new(&self, password: &str, is_marked: bool) -> Result<PasswordHash, WriteError> {
+        let hash = self.passwords.hash(password).await?;
+        Ok(if is_marked { password_mark::add(hash) } else { hash })
     }
+}
+
+fn check_length(password: &str) -> Result<(), PasswordError> {
+    let fits = (MIN_PASSWORD_CHARS..=MAX_PASSWORD_CHARS).contains(&password.chars().count());
+    if fits { Ok(()) } else { Err(PasswordError::Length) }
 }

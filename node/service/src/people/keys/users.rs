@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
+use kepler_records::second_factor::SecondFactorRecord;
 use kepler_records::sharing::person::{Person, caseless};
 use kepler_types::access::{CallerId, Key, KeyId, KeyKind, Owner, Right, User, UserName};
 use kepler_types::key_records::WelcomeIssuer;
@@ -47,7 +48,7 @@ impl Keys {
     }
 
     pub(crate) async fn add_user(&self, user: User, by: CallerId) -> Result<api::Welcome, AdminError> {
-        let (id, code, expires) = self.welcome_code(by).await?;
+        let (id, code, expires) = self.welcome_code(Purpose::Welcome, by).await?;
         let name = user.name.clone();
         let info = user.clone().into();
         let user = User { welcome: Some((id, expires)), ..self.join_folders(user).await? };
@@ -62,7 +63,12 @@ impl Keys {
 
     /// Issues a welcome code in place of any earlier one. The password stays valid until the code is used.
     pub(crate) async fn welcome(&self, name: &UserName, by: CallerId) -> Result<api::Welcome, AdminError> {
-        let (id, code, expires) = self.welcome_code(by).await?;
+        let user = self.user(name).await?.ok_or_else(|| unknown(name))?;
+        let purpose = match self.records.get::<SecondFactorRecord>(&user.id).await? {
+            Some(_) => Purpose::WelcomeWithFactor,
+            None => Purpose::Welcome,
+        };
+        let (id, code, expires) = self.welcome_code(purpose, by).await?;
         let user = self
             .update_user(name, move |user| Some(User { welcome: Some((id.clone(), expires)), ..user }))
             .await?;
@@ -226,9 +232,13 @@ impl Keys {
     }
 
     /// The id, the text and the expiry of a new welcome code.
-    async fn welcome_code(&self, by: CallerId) -> Result<(KeyId, String, UnixMillis), WriteError> {
+    async fn welcome_code(
+        &self,
+        purpose: Purpose,
+        by: CallerId,
+    ) -> Result<(KeyId, String, UnixMillis), WriteError> {
         let id = KeyId::new(KeyKind::Key, random::bytes()?);
-        let code = self.create_master_secret().await?.code(Purpose::Welcome, &id);
+        let code = self.create_master_secret().await?.code(purpose, &id);
         // Before the user has the code, since a code without this record counts as that of an earlier release.
         self.records.put(&id, &WelcomeIssuer(by), api::Durability::Quorum).await?;
         Ok((id, code, UnixMillis(wall_clock().0 + WELCOME_FOR.as_millis() as u64)))
@@ -243,6 +253,6 @@ fn taken(name: &UserName) -> AdminError {
     AdminError::Conflict(format!("there is a user {name} already"))
 }
 
-fn unknown(name: &UserName) -> AdminError {
+pub(super) fn unknown(name: &UserName) -> AdminError {
     AdminError::NotFound(format!("there is no user {name}"))
 }
