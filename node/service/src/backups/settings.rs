@@ -1,6 +1,7 @@
 //! The records that a backup holds beside the files. `coverage` says which those are.
 
 mod coverage;
+mod second_factors;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ use kepler_types::record::{Record, to_cbor};
 use kepler_types::shard::Redundancy;
 use minicbor::{Decode, Encode};
 
+use self::second_factors::SavedFactor;
 use super::Backups;
 use crate::is_same;
 use crate::people::keys::ChosenKey;
@@ -62,14 +64,17 @@ pub(super) struct Settings {
     /// The secrets of the certificates that logins have pinned.
     #[n(22)]
     login_secrets: Option<Vec<[u8; 32]>>,
+    /// By the user's id.
+    #[n(30)]
+    second_factors: Option<BTreeMap<KeyId, SavedFactor>>,
 }
 
 impl Settings {
     /// Leaves out the redundancy, the logins' certificates, and the rules that can expire files or history. A cluster that has
     /// changed one must not get it back with its files.
     pub fn without_rules(self) -> Self {
-        let Self { secrets, keys, buckets, users, chosen_keys, .. } = self;
-        Self { secrets, keys, buckets, users, chosen_keys, ..Self::default() }
+        let Self { secrets, keys, buckets, users, chosen_keys, second_factors, .. } = self;
+        Self { secrets, keys, buckets, users, chosen_keys, second_factors, ..Self::default() }
     }
 
     /// Leaves out all that proves an identity. A thief may know it, or have written it into the repository.
@@ -113,7 +118,8 @@ impl Backups {
         let has_default = !policies.contains_key(Folder::ROOT.as_str());
         let folders = self.keys.shared_folders(|_| true).await?;
         let users = self.all::<User>().await?.filter(|(_, user)| !user.is_removed);
-        let users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
+        let mut users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
+        let second_factors = Box::pin(self.export_second_factors(&mut users)).await?;
         let mut chosen_keys = BTreeMap::new();
         for (name, alias) in self.all::<KeyAlias>().await? {
             chosen_keys.insert(name.to_string(), self.keys.open_alias(alias).await?);
@@ -128,6 +134,7 @@ impl Backups {
             buckets: self.all().await?.collect(),
             lifecycles: self.all().await?.collect(),
             users,
+            second_factors: Some(second_factors),
             folders: Some(folders),
             redundancy: Some(self.recoder.roster()?.redundancy()),
             copies: self.recoder.roster()?.arrangement.copies,
@@ -152,6 +159,7 @@ impl Backups {
             settings.folders.iter().flatten().filter(|folder| folder.is_home() && !folder.exists());
         // Their users would otherwise get whichever folder has that name now.
         self.put_missing(lost_homes.map(|folder| (folder.id, folder.clone()))).await?;
+        Box::pin(self.import_second_factors(settings)).await?;
         let mut written = self.put_missing(settings.users.clone()).await?;
         let mut policies = settings.policies.clone();
         // A shorter default would expire history that this cluster has already.
