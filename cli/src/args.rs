@@ -591,7 +591,7 @@ In /etc/fstab:
         /// Node addresses, separated by commas: nas, nas:3000 or a URL from the browser.
         #[arg(value_name = "URL")]
         address: Option<String>,
-        /// Sign in with this user's password instead of a key.
+        /// Sign in with this user's password instead of a key. A second factor's code is read from the next line.
         #[arg(long, value_name = "NAME")]
         user: Option<String>,
     },

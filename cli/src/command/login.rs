@@ -3,13 +3,14 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{
-    CheckLiveness, CreateSession, GetLogin, GetMe, GetStatus, IssueLoginCertificate,
+    CheckLiveness, CreateSecondFactorSession, CreateSession, GetLogin, GetMe, GetStatus,
+    IssueLoginCertificate,
 };
-use kepler_protocol::api::{LoginCertificate, NewSession, Problem, Token};
+use kepler_protocol::api::{CODE_REQUIRED, LoginCertificate, NewSession, Problem, SecondFactorSession};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
@@ -18,7 +19,7 @@ use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
 
 use super::caller::rights;
-use super::keys::ask_password;
+use super::keys::{ask_password, ask_secret};
 use super::web_links::{home_address, is_temporary};
 
 /// The longest key that is read, in bytes.
@@ -215,13 +216,28 @@ pub fn explain_missing(error: anyhow::Error) -> anyhow::Error {
     Failure::Unavailable(advice.to_owned()).into()
 }
 
-/// Exchanges a user's password for a key of this machine.
+/// Exchanges a user's password, and their code if they have a second factor, for a key of this machine.
 async fn sign_in(login: &Login, user: String) -> Result<String> {
     let client = connect(Login { token: None, ..login.clone() }).await?;
     let password = ask_password(&user).context("read the password")?;
     let new = NewSession { user, password, device: format!("kepler on {}", host_name()), code: None };
-    let Token { token } = client.call_with(CreateSession, &new).send().await?;
-    Ok(token)
+    match client.call_with(CreateSession, &new).send().await {
+        Err(error) if error.is_problem(CODE_REQUIRED) => {}
+        answer => return Ok(answer?.token),
+    }
+    let with_code = SecondFactorSession::new(new, ask_code()?);
+    Ok(client.call_with(CreateSecondFactorSession, &with_code).send().await?.token)
+}
+
+/// Refuses an empty code, which a node would count as a wrong one.
+fn ask_code() -> Result<String> {
+    let code = ask_secret("code from your authenticator app, or a recovery code").context("read the code")?;
+    ensure!(
+        !code.trim().is_empty(),
+        "this user has a second factor: give the authenticator app's code, or a recovery code, on the line \
+         after the password"
+    );
+    Ok(code)
 }
 
 /// Removes the saved login.

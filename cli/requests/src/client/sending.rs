@@ -140,7 +140,11 @@ impl Client {
             quota: None,
             reason: None,
         });
-        if problem.status == 401 && problem.kind != "wrong-password" {
+        let is_refused_sign_in = matches!(
+            problem.kind.as_str(),
+            "wrong-password" | "code-required" | "wrong-code" | "code-used" | "clock-off"
+        );
+        if problem.status == 401 && !is_refused_sign_in {
             let is_temporary = self.login.cluster.as_ref().is_some_and(|cluster| cluster.has_temporary_key);
             problem.detail = match &self.unused_login {
                 Some(saved) => format!(
