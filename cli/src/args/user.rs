@@ -50,6 +50,13 @@ pub enum User {
         /// The user [default: you].
         name: Option<UserName>,
     },
+    /// Remove the second factor of a user who lost their phone. Their password alone then signs in.
+    ///
+    /// To remove their own, an admin uses the cluster's API token.
+    RemoveSecondFactor {
+        /// The user.
+        name: UserName,
+    },
     /// Remove a user with their devices, keys and links. Their files stay.
     Remove {
         /// The user.

@@ -3,16 +3,18 @@
 use anyhow::{Result, ensure};
 use kepler_protocol::access::{Caller, Grant, Right, UserName};
 use kepler_protocol::api::endpoint::{
-    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListUsers, RemoveUser, SignOut,
+    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListSecondFactors, ListUsers, RemoveSecondFactor,
+    RemoveUser, SignOut,
 };
 use kepler_protocol::api::{
     NewUser, NewWelcome, Quotas, SignOutRequest, UserChange, UserInfo, Users, Welcome,
 };
 use kepler_requests::given::as_folder;
-use kepler_requests::{Call, Client, Failure};
+use kepler_requests::{Call, Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, limit, size_beside, table};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
+use serde::Serialize;
 use serde_json::json;
 
 use super::caller::rights;
@@ -22,6 +24,18 @@ use crate::args::{Most, Permissions, User};
 
 /// A quota below this many bytes was probably meant to have a unit.
 const SMALL_QUOTA: u64 = 100_000;
+
+#[derive(Serialize)]
+struct UserList {
+    users: Vec<UserListEntry>,
+}
+
+#[derive(Serialize)]
+struct UserListEntry {
+    #[serde(flatten)]
+    user: UserInfo,
+    has_second_factor: bool,
+}
 
 pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> {
     match command {
@@ -57,6 +71,14 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
         }
         User::List => list(client, output).await,
         User::Set { name, permissions, revoke } => set(client, output, &name, &permissions, &revoke).await,
+        User::RemoveSecondFactor { name } => {
+            client.call(RemoveSecondFactor { name: name.clone() }).send().await?;
+            output.print(&json!({ "name": name, "has_second_factor": false }), |_| {
+                format!("{name} now signs in with the password alone")
+            })?;
+            output.note("their devices stay signed in: if one was lost, run `kepler user sign-out NAME`");
+            Ok(())
+        }
         User::Remove { name } => {
             client.call(RemoveUser { name: name.clone() }).send().await?;
             output.print(&json!({ "removed": name }), |_| {
@@ -97,9 +119,19 @@ async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>
 }
 
 async fn list(client: &Client, output: &Output) -> Result<()> {
-    let (users, Quotas { quotas }) =
+    let (Users { users }, Quotas { quotas }) =
         futures::try_join!(client.call(ListUsers).send(), client.call(ListQuotas).send())?;
-    let row = |user: &UserInfo| {
+    let factors = match client.call(ListSecondFactors).send().await {
+        // Releases before 0.5.0 have no second factors.
+        Err(error) if error.status() == Some(404) => Vec::new(),
+        answer => answer?.factors,
+    };
+    let entry = |user: UserInfo| {
+        let has_second_factor = factors.iter().any(|factor| factor.user == user.name);
+        UserListEntry { user, has_second_factor }
+    };
+    let list = UserList { users: users.into_iter().map(entry).collect() };
+    let row = |UserListEntry { user, has_second_factor }: &UserListEntry| {
         let quota = quotas.iter().find(|quota| quota.folder == user.home);
         [
             user.name.to_string(),
@@ -109,12 +141,15 @@ async fn list(client: &Client, output: &Output) -> Result<()> {
                 |quota| format!("{} of {}", size_beside(quota.used, quota.bytes), limit(quota.bytes)),
             ),
             if user.has_password { "chosen" } else { "not yet" }.to_owned(),
+            if *has_second_factor { "on" } else { "off" }.to_owned(),
             if user.grants.is_empty() { "-".to_owned() } else { rights(&user.grants) },
         ]
     };
-    output.print(&users, |Users { users }| match &users[..] {
+    output.print(&list, |UserList { users }| match &users[..] {
         [] => "there are no users: add one with `kepler user add NAME`".to_owned(),
-        users => table(["NAME", "HOME", "QUOTA", "PASSWORD", "MAY ALSO"], users.iter().map(row)),
+        users => {
+            table(["NAME", "HOME", "QUOTA", "PASSWORD", "SECOND FACTOR", "MAY ALSO"], users.iter().map(row))
+        }
     })
 }
 
