@@ -11,13 +11,14 @@ import * as https from './https';
 import * as quotas from './quotas';
 import * as redundancy from './redundancy';
 import * as restore from './restore';
+import * as secondFactors from './second-factors';
 import * as shares from './shares';
 import * as sharing from './sharing';
 import * as syncs from './syncs';
 import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
+export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, quotas, redundancy, restore, secondFactors, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
 export { errorOf } from './lines';
 export type { Picture } from './browse';

@@ -214,8 +214,10 @@ export class Session {
 	}
 
 	/** Signs in as a user, and stays signed in. @throws as {@link api.users.signIn} does. */
-	async signInAs(credentials: Omit<NewSession, 'device'>): Promise<void> {
-		await this.#adopt(await api.users.signIn({ ...credentials, device: deviceName(navigator) }), true);
+	async signInAs(credentials: Omit<NewSession, 'device'>, otp = ''): Promise<void> {
+		const session = { ...credentials, device: deviceName(navigator) };
+		const token = otp ? await api.secondFactors.signIn({ session, otp }) : await api.users.signIn(session);
+		await this.#adopt(token, true);
 	}
 
 	async #adopt(token: string, stay: boolean): Promise<void> {

@@ -30,7 +30,9 @@ export class Submission {
 
 	#explain(error: unknown): string {
 		if (!(error instanceof ApiError)) return explain(error);
-		if (error.status === 429) return `Too many attempts. Try again in ${duration(error.retryAfter ?? 60)}.`;
+		const wait = duration(error.retryAfter ?? 60);
+		if (error.kind === 'too-many-codes') return `Too many wrong codes. Try again in ${wait}, or use a recovery code.`;
+		if (error.status === 429) return `Too many attempts. Try again in ${wait}.`;
 		return this.messages[error.kind] ?? explain(error);
 	}
 }

@@ -2,8 +2,10 @@
 <script lang="ts">
 	import { api } from '$lib/api';
 	import { Remote } from '$lib/state/remote.svelte';
+	import { CODE_MESSAGES, PasswordSignIn } from '$lib/state/second-factor.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import CodeField from '../CodeField.svelte';
 	import Icon from '../Icon.svelte';
 	import SignInCard from './SignInCard.svelte';
 	import StayChoice from './StayChoice.svelte';
@@ -21,13 +23,14 @@
 	let password = $state('');
 	let token = $state('');
 	let stay = $state(session.stays);
-	const submission = new Submission({ 'wrong-password': 'The name or the password is wrong.' });
+	const signIn = new PasswordSignIn();
+	const submission = new Submission({ ...CODE_MESSAGES, 'wrong-password': 'The name or the password is wrong.' });
 	/** The node refused the token that this tab had. */
-	const hasEnded = $derived(session.signedIn && !submission.busy && submission.error === null);
+	const hasEnded = $derived(session.signedIn && !signIn.needsCode && !submission.busy && submission.error === null);
 
 	const onsubmit = submission.handler(async () => {
-		if (!usesKey) return session.signInAs({ user: user.trim(), password });
-		if (!(await session.signIn(token.trim(), stay))) throw new Error('This token is wrong, has expired or was revoked.');
+		if (!usesKey) await signIn.submit({ user: user.trim(), password });
+		else if (!(await session.signIn(token.trim(), stay))) throw new Error('This token is wrong, has expired or was revoked.');
 	});
 
 	function switchMethod(): void {
@@ -47,8 +50,9 @@
 			<p>To set this cluster up, open the link that <code>kepler init</code> printed. A container writes it to its log.</p>
 			<p class="muted">For a new link, run <code>kepler open</code> on the machine.</p>
 		{:else}
-			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" bind:value={user} /></label>
+			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" oninput={() => signIn.reset()} bind:value={user} /></label>
 			<label class="field"><span>Password</span><input class="input" type="password" required autocomplete="current-password" bind:value={password} /></label>
+			{#if signIn.needsCode}<CodeField takesFocus bind:value={signIn.otp} />{/if}
 			<p class="hint">You stay signed in until you sign out. If you forgot your password, ask the administrator for a new welcome link.</p>
 		{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
