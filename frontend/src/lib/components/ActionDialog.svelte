@@ -1,6 +1,6 @@
 <!-- A dialog whose form runs one action. It closes on success, and shows the error otherwise. -->
 <script lang="ts">
-	import type { Snippet } from 'svelte';
+	import { untrack, type Snippet } from 'svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from './Dialog.svelte';
 	import ErrorNotice from './ErrorNotice.svelte';
@@ -11,14 +11,16 @@
 		label: string;
 		danger?: boolean;
 		disabled?: boolean;
+		/** Replace the node's own, by kind of problem. */
+		messages?: Record<string, string>;
 		action: () => Promise<unknown>;
 		onclose: () => void;
 		children: Snippet;
 	}
-	const { title, label, danger = false, disabled = false, action, onclose, children }: Props = $props();
+	const { title, label, danger = false, disabled = false, messages, action, onclose, children }: Props = $props();
 	const id = $props.id();
 
-	const submission = new Submission();
+	const submission = new Submission(untrack(() => messages));
 	const onsubmit = submission.handler(async () => {
 		await action();
 		onclose();

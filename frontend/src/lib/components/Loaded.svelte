@@ -14,7 +14,7 @@
 		<Icon name="warn" size={28} />
 		<strong>This could not be loaded</strong>
 		<p class="break">{explain(remote.error)}</p>
-		<button class="button" disabled={remote.loading} onclick={() => void remote.load()}>Try again</button>
+		<button type="button" class="button" disabled={remote.loading} onclick={() => void remote.load()}>Try again</button>
 	</div>
 {:else if remote.value === null}
 	<div class="empty"><p>Loading…</p></div>

@@ -15,7 +15,7 @@
 			<rect width={size} height={size} fill="#fff" /><path d={pathOf(data)} fill="#000" />
 		</svg>
 	{:catch}
-		<p class="muted">The QR code could not be loaded. Use the link instead.</p>
+		<p class="muted">The QR code could not be loaded. Use the text below instead.</p>
 	{/await}
 </div>
 

@@ -1,9 +1,10 @@
-<!-- A user's own account: folders, password, devices and apps. -->
+<!-- A user's own account: folders, password, second factor, devices and apps. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
 	import AppKeyDialog from '$lib/components/account/AppKeyDialog.svelte';
 	import PasswordDialog from '$lib/components/account/PasswordDialog.svelte';
+	import SecondFactor from '$lib/components/account/SecondFactor.svelte';
 	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
@@ -48,6 +49,8 @@
 		{#each quotas.above(session.startFolder) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
 		<ul class="body muted break" aria-label="Permissions">{#each describe(session.me?.grants ?? []) as line (line)}<li>{line}</li>{/each}</ul>
 	</section>
+
+	{#if name}<SecondFactor user={name} />{/if}
 
 	<section class="card">
 		<header><h2>Devices and apps</h2><a href="/connect">How to connect</a></header>

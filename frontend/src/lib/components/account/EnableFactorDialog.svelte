@@ -1,0 +1,45 @@
+<!-- Connects an authenticator app. -->
+<script lang="ts">
+	import { onMount } from 'svelte';
+	import { api } from '$lib/api';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { CODE_MESSAGES } from '$lib/state/second-factor.svelte';
+	import ActionDialog from '../ActionDialog.svelte';
+	import Loaded from '../Loaded.svelte';
+	import QrCode from '../QrCode.svelte';
+	import Secret from '../Secret.svelte';
+	import TextField from '../TextField.svelte';
+
+	const { onenabled, onclose }: { onenabled: (recoveryCodes: string[]) => void; onclose: () => void } = $props();
+
+	const seed = new Remote(api.secondFactors.createSeed);
+	const proof = $state({ password: '', otp: '' });
+
+	onMount(() => seed.start());
+
+	const inGroupsOfFour = (secret: string): string => secret.replace(/.{4}(?=.)/g, '$& ');
+
+	async function action(): Promise<void> {
+		if (seed.value) onenabled(await api.secondFactors.enable({ ...proof, secret: seed.value.secret }));
+	}
+</script>
+
+<ActionDialog title="Turn on the second factor" label="Turn on" disabled={!seed.value} messages={CODE_MESSAGES} {action} {onclose}>
+	<Loaded remote={seed}>
+		{#snippet children({ secret, uri })}
+			<p>Scan this with an authenticator app, or enter the setup key there.</p>
+			<div class="qr"><QrCode text={uri} label="QR code of the setup key" /></div>
+			<Secret label="Setup key" text={inGroupsOfFour(secret)} />
+			<TextField label="Your password" type="password" autocomplete="current-password" required bind:value={proof.password} />
+			<TextField label="Code from your authenticator app" inputmode="numeric" autocomplete="one-time-code" required bind:value={proof.otp} />
+		{/snippet}
+	</Loaded>
+</ActionDialog>
+
+<style>
+	/* Leaves room for both fields on a phone. */
+	.qr {
+		width: 200px;
+		margin: 0 auto;
+	}
+</style>
