@@ -8,6 +8,7 @@
 	import Loaded from '$lib/components/Loaded.svelte';
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
 	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
+	import RemoveFactorDialog from '$lib/components/people/RemoveFactorDialog.svelte';
 	import ResetDialog from '$lib/components/people/ResetDialog.svelte';
 	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
 	import WelcomeDialog from '$lib/components/people/WelcomeDialog.svelte';
@@ -18,14 +19,17 @@
 	import { dropQuery } from '$lib/state/query';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Remote } from '$lib/state/remote.svelte';
+	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 
-	type Open = { kind: 'add' } | { kind: 'edit' | 'quota' | 'reset' | 'sign-out' | 'remove'; user: UserInfo } | { kind: 'welcome'; welcome: Welcome };
+	type Person = UserInfo & { hasSecondFactor: boolean };
+	type Open = { kind: 'add' } | { kind: 'edit' | 'quota' | 'reset' | 'remove-factor' | 'sign-out' | 'remove'; user: UserInfo } | { kind: 'welcome'; welcome: Welcome };
 
-	const users = new Remote((signal) => {
+	const users = new Remote(async (signal): Promise<Person[]> => {
 		void quotas.load();
-		return api.users.list(signal);
+		const [all, factors] = await Promise.all([api.users.list(signal), api.secondFactors.list(signal)]);
+		return all.map((user) => ({ ...user, hasSecondFactor: factors.some((factor) => factor.user === user.name) }));
 	});
 	let dialog = $state.raw<Open | null>(page.url.searchParams.has('add') ? { kind: 'add' } : null);
 
@@ -50,11 +54,12 @@
 		await users.load();
 	}
 
-	const menu = (user: UserInfo): MenuItem[] => [
+	const menu = (user: Person): MenuItem[] => [
 		{ label: 'Permissions…', icon: 'folder', run: () => (dialog = { kind: 'edit', user }) },
 		{ label: 'Set quota…', icon: 'info', run: () => (dialog = { kind: 'quota', user }) },
 		{ label: 'New welcome link', icon: 'link', may: !user.has_password, run: () => void invite(user) },
 		{ label: 'Reset password…', icon: 'key', may: user.has_password, run: () => (dialog = { kind: 'reset', user }) },
+		{ label: 'Remove second factor…', icon: 'phone', may: user.hasSecondFactor && user.name !== session.user?.name, run: () => (dialog = { kind: 'remove-factor', user }) },
 		{ label: 'Sign out everywhere…', icon: 'lock', run: () => (dialog = { kind: 'sign-out', user }) },
 		{ label: 'Remove…', icon: 'trash', danger: true, run: () => (dialog = { kind: 'remove', user }) }
 	];
@@ -77,7 +82,11 @@
 						<li class="row person" data-row={user.name}>
 							<Icon name="person" size={22} />
 							<div class="break">
-								<h2 class="row wrap">{user.name}{#if !user.has_password}<span class="badge tone-plain"><Icon name="wait" size={14} />invited</span>{/if}</h2>
+								<h2 class="row wrap">
+									{user.name}
+									{#if !user.has_password}<span class="badge tone-plain"><Icon name="wait" size={14} />invited</span>{/if}
+									{#if user.hasSecondFactor}<span class="badge tone-good"><Icon name="lock" size={14} />second factor</span>{/if}
+								</h2>
 								<p class="muted">
 									Home folder <a href={folderHref(user.home)}>{visible(user.home)}</a>{#if quota}, {bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used{/if}
 								</p>
@@ -102,6 +111,7 @@
 {:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} {onsaved} {onclose} />
 {:else if dialog?.kind === 'quota'}<QuotaDialog folder={dialog.user.home} {onclose} />
 {:else if dialog?.kind === 'reset'}<ResetDialog user={dialog.user.name} {onsaved} {onclose} />
+{:else if dialog?.kind === 'remove-factor'}<RemoveFactorDialog user={dialog.user.name} {onclose} />
 {:else if dialog?.kind === 'sign-out'}<SignOutDialog user={dialog.user.name} {onclose} />
 {:else if dialog?.kind === 'welcome'}<WelcomeDialog welcome={dialog.welcome} {onclose} />
 {:else if dialog?.kind === 'remove'}
