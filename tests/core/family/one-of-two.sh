@@ -38,7 +38,9 @@ owner=$(redeem "$link" | jq --raw-output .token)
 refuses 'already used' redeem "$link"
 [ "$(by "$owner" api GET me | jq --compact-output .grants)" = '[{"right":"read","on":"/"}]' ]
 browser=$(redeem "$(laptop open)" | jq --raw-output .token)
+link=$(by "$browser" kepler open)
 by "$browser" api DELETE "keys/${browser%.*}"
+refuses '"status":401' redeem "$link"
 refuses revoked by "$browser" kepler ls
 ok 'the current password and a link sign in, but only from home'
 

@@ -34,6 +34,8 @@ async function init(context) {
 
 async function createAccount(page) {
 	await press(page, 'Start the set-up');
+	await heading(page, 'Create your account');
+	await page.reload();
 	await fill(page, { 'Your name': 'Maria', 'New password': PASSWORD });
 	await press(page, 'Create the account');
 	await heading(page, 'One machine or more');
