@@ -17,14 +17,19 @@ use std::time::Duration;
 use kepler_testkit::chance::PERCENT;
 use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::identity::{ClusterId, DatabaseId};
+use kepler_types::key_records::SecondFactorUse;
 use kepler_types::level;
 use kepler_types::planted::{Bug, Bugs};
+use kepler_types::record::{self, Singleton};
+use kepler_types::time::UnixMillis;
+use kepler_types::version::{Context, Version};
 use kepler_types::view::{Member, State, View};
 use world::{World, id};
 
 use super::council::{Bootstrap, OperatorRefused, Peer};
 use super::message::{Question, RING_VERSION, Request};
 use super::{Constants, Entry, Roster};
+use crate::storage::Survivor;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -380,6 +385,33 @@ fn a_node_with_an_older_program_is_told_so_and_admitted_once_it_has_a_newer_one(
     assert_eq!(world.council(0).roster().unwrap().members.len(), 1);
     assert!(world.refusals.iter().any(|(i, why)| *i == 1 && why.contains("older")));
     world.nodes[1].level = level::REQUIRED;
+    world.run_until("it is admitted", MINUTE, |w| w.settled(&all(2)));
+}
+
+#[test]
+fn a_cluster_with_a_second_factor_admits_only_a_program_that_asks_for_it() {
+    let mut world = World::of(8, 2);
+    world.start(0);
+    let name = record::name_of::<SecondFactorUse>(&Singleton).unwrap();
+    let version = Version {
+        name: name.clone(),
+        dot: world.write_to("a", &[0]),
+        context: Context::default(),
+        count: 1,
+        content: None,
+        created_at: UnixMillis(0),
+        moved: None,
+        by: None,
+        history: None,
+        first: None,
+    };
+    world.nodes[0].disk.survivors.insert(name, vec![Survivor { version, published: true }]);
+    world.nodes[1].level = level::SECOND_FACTOR - 1;
+    world.start(1);
+    world.run(Duration::from_secs(5));
+    assert_eq!(world.council(0).roster().unwrap().members.len(), 1);
+    assert!(world.refusals.iter().any(|(i, why)| *i == 1 && why.contains("older")));
+    world.nodes[1].level = level::SECOND_FACTOR;
     world.run_until("it is admitted", MINUTE, |w| w.settled(&all(2)));
 }
 

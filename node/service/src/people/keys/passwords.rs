@@ -165,6 +165,13 @@ mod tests {
 
     use super::*;
 
+    #[tokio::test]
+    async fn a_marked_hash_matches_no_password_for_a_release_that_keeps_the_mark() {
+        let passwords = Passwords::default();
+        let marked = password_mark::add(passwords.hash("correct horse").await.unwrap());
+        assert_ne!(passwords.argon2("correct horse", marked).await.unwrap(), marked.hash);
+    }
+
     #[test]
     fn a_flood_is_refused_at_once_and_leaves_nothing_behind() {
         let passwords = Passwords::default();

@@ -32,6 +32,8 @@ use crate::storage::{NamedDot, Result, Storage, Stub, Survivor, Table};
 pub struct Disk {
     seen: BTreeMap<Origin, SeenSet>,
     records: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
+    /// The records that a test has placed here.
+    pub survivors: BTreeMap<Name, Vec<Survivor>>,
 }
 
 impl Disk {
@@ -53,8 +55,8 @@ impl Disk {
 }
 
 impl Storage for Disk {
-    fn survivors(&self, _: &Name) -> Result<Vec<Survivor>> {
-        Ok(Vec::new())
+    fn survivors(&self, name: &Name) -> Result<Vec<Survivor>> {
+        Ok(self.survivors.get(name).cloned().unwrap_or_default())
     }
     fn survivor(&self, _: &Dot) -> Result<Option<Survivor>> {
         Ok(None)
