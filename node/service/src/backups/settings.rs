@@ -83,7 +83,14 @@ impl Settings {
             user.password = None;
             user.welcome = None;
         }
-        Self { secrets: BTreeMap::new(), keys: Vec::new(), chosen_keys: None, login_secrets: None, ..self }
+        Self {
+            secrets: BTreeMap::new(),
+            keys: Vec::new(),
+            chosen_keys: None,
+            login_secrets: None,
+            second_factors: None,
+            ..self
+        }
     }
 
     /// The buckets with object lock.

@@ -91,6 +91,7 @@ async fn reset(
 
     end_all_keys(services).boxed().await?;
     keys.erase_key_secrets().boxed().await?;
+    keys.remove_all_second_factors().boxed().await?;
     services.invitations.revoke_all().boxed().await?;
     // An old key may have added or resumed one until now.
     backups.pause_all().boxed().await?;
