@@ -185,7 +185,7 @@ fn describe(report: &Report) -> String {
     }
     lines.push(
         "Removed files can be recovered from a disk, and other users here may have saved logins. If this machine or its\n\
-         disks go to someone else, rotate the cluster key and the API token: see docs/guide/ACCESS.md."
+         disks go to someone else, rotate the cluster key and the API token, and reset the keys: see docs/guide/THEFT.md."
             .to_owned(),
     );
     lines.join("\n")
