@@ -127,14 +127,17 @@ impl Client {
         if may_be_proxy && document.is_err() {
             return self.behind_proxy(status);
         }
+        let advice = match status {
+            StatusCode::PAYLOAD_TOO_LARGE => {
+                "raise the proxy's limit on the size of a request, or connect to a node directly"
+            }
+            _ => "run `kepler version` to check that it is a KeplerFS node",
+        };
         let mut problem = document.unwrap_or_else(|_| Problem {
             kind: "unknown-answer".to_owned(),
             title: status.to_string(),
             status: status.as_u16(),
-            detail: format!(
-                "{} answered {status}: run `kepler version` to check that it is a KeplerFS node",
-                self.nodes
-            ),
+            detail: format!("{} answered {status}: {advice}", self.nodes),
             answered: None,
             needed: None,
             quota: None,
