@@ -36,7 +36,7 @@ pub use kepler_requests::Condition;
 pub use self::pages::{PAGED_UPLOADS, Pages, Turn};
 pub use self::parts::LARGE;
 pub use self::patch::Reuse;
-pub use self::request::{Change, Request};
+pub use self::request::{Change, OversizedBodyError, Request};
 use self::snapshot::ChangedFileError;
 pub use self::source::Source;
 pub use self::unanswered::UnansweredAttempts;

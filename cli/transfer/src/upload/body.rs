@@ -96,6 +96,7 @@ struct State {
     /// Bytes.
     sent: u64,
     broken: Option<io::Error>,
+    is_cancelled: bool,
 }
 
 pub struct UploadProgress {
@@ -109,7 +110,8 @@ impl UploadProgress {
         pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
         bar: &ProgressBar,
     ) -> (Self, Body) {
-        let state = State { waiting: WaitReason::Node(Instant::now()), sent: 0, broken: None };
+        let state =
+            State { waiting: WaitReason::Node(Instant::now()), sent: 0, broken: None, is_cancelled: false };
         let state = Arc::new(Mutex::new(state));
         let sending = Self { state: Arc::clone(&state), bar: bar.clone() };
         let bar = bar.clone();
@@ -117,6 +119,9 @@ impl UploadProgress {
         let stream = futures::stream::poll_fn(move |context| {
             let polled = pieces.as_mut().poll_next(context);
             let mut state = state.lock();
+            if state.is_cancelled {
+                return Poll::Ready(Some(Err(io::Error::other("the upload was cancelled"))));
+            }
             state.waiting =
                 if polled.is_pending() { WaitReason::Source } else { WaitReason::Node(Instant::now()) };
             match polled {
@@ -155,6 +160,17 @@ impl UploadProgress {
     /// What was wrong with the source, if that is why the upload failed.
     pub fn broken(&self) -> Option<io::Error> {
         self.state.lock().broken.take()
+    }
+
+    /// Sends nothing more, and returns the number of bytes that were sent.
+    pub fn cancel(&self) -> u64 {
+        let mut state = self.state.lock();
+        state.is_cancelled = true;
+        state.sent
+    }
+
+    pub fn has_stalled(&self) -> bool {
+        matches!(self.state.lock().waiting, WaitReason::Node(since) if since.elapsed() >= SILENCE)
     }
 
     /// Ends when the node has done nothing for `patience`.

@@ -1,4 +1,4 @@
-//! Multipart uploads, for a large file or a pipe. Several parts go at a time, each to whichever node answers.
+//! Multipart uploads, for a large file, a pipe, or a body that a proxy refuses. Each part goes to whichever node answers.
 //!
 //! An acknowledged part is never sent again. An interrupted upload stays for a week, and storing the same file under the same
 //! name resumes it. A pipe is read a part at a time, so no request is open while it is silent.
@@ -29,6 +29,7 @@ use super::body::{UploadProgress, pieces, read_ranges};
 use super::snapshot::{ChangedFileError, Snapshot};
 use super::{Request, Source};
 use crate::compare::root_of;
+use crate::strays::ATTEMPT;
 
 /// A file from this size on, in bytes, is sent in parts.
 pub const LARGE: u64 = 256 << 20;
@@ -48,12 +49,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The CIDs of the parts that the cluster has, by their numbers.
 type SentParts = BTreeMap<u32, ChunkId>;
 
-/// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails, unless the store has no room for the file.
+/// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails, unless
+/// the store has no room for the file or the upload cannot be resumed.
 pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt> {
     let upload = begin(request, length).await?;
     let multipart = Multipart { request, upload };
     let stored = multipart.send_and_complete(length).await;
-    if stored.as_ref().is_err_and(Error::is_lack_of_room) {
+    // The next run has another mark, so it would not find these parts.
+    let cannot_resume =
+        request.upload.unanswered.is_some() && request.upload.attributes.get(ATTEMPT).is_some();
+    if stored.as_ref().is_err_and(|error| error.is_lack_of_room() || cannot_resume) {
         multipart.abort().await;
     }
     stored
@@ -136,6 +141,7 @@ impl Multipart<'_> {
         let upload = self.request.upload;
         let sent = match (&upload.source, length) {
             (Source::File(path), Some(length)) => self.send_file(path, length).await?,
+            (Source::Bytes(bytes), _) => self.send_bytes(bytes).await?,
             (Source::Piped(first), _) => self.send_stdin(first.clone()).await?,
             (source, _) => bail!("{source} cannot be sent in parts"),
         };
@@ -192,6 +198,15 @@ impl Multipart<'_> {
         outcome
             .context("run the same command again to resume")
             .with_context(|| FileStep::new("put", &upload.name))?;
+        Ok(sent)
+    }
+
+    async fn send_bytes(&self, bytes: &Bytes) -> Result<SentParts> {
+        let part_length = usize::try_from(part_length(bytes.len() as u64, self.upload.part_bytes))?;
+        let mut sent = SentParts::new();
+        for (number, part) in (1..).zip(bytes.chunks(part_length)) {
+            sent.insert(number, self.send(number, Part::Bytes(bytes.slice_ref(part))).await?);
+        }
         Ok(sent)
     }
 

@@ -9,7 +9,7 @@ use kepler_protocol::chunk::Codec;
 use kepler_requests::{Condition, Effect, ErrorExt as _};
 
 use super::intact::StoredLeaves;
-use super::{Change, LARGE, Request, Source, Upload};
+use super::{Change, LARGE, OversizedBodyError, Request, Source, Upload};
 use crate::REUSED_ABOVE;
 use crate::compare::{ComparedLeaf, Comparison};
 use crate::download::{self, NoManifest, ReplacedVersionError, lacks_chunk};
@@ -108,7 +108,9 @@ pub fn is_refused(error: &anyhow::Error, upload: &Upload) -> bool {
     let is_overtaken = error.status() == Some(412) && upload.condition == Condition::None;
     // An older node or a proxy may not know PATCH.
     let is_unsupported = matches!(error.status(), Some(400 | 403 | 405 | 501));
-    error.effect() == Effect::NotApplied && (is_overtaken || is_unsupported || lacks_chunk(error))
+    let is_oversized = error.is::<OversizedBodyError>();
+    error.effect() == Effect::NotApplied
+        && (is_overtaken || is_oversized || is_unsupported || lacks_chunk(error))
 }
 
 /// The stored version, if it can be patched.

@@ -7,14 +7,14 @@ use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Error, Result, bail};
 use futures::FutureExt as _;
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
 use kepler_protocol::api::endpoint::{PatchFile, PutFile};
 use kepler_protocol::attributes::Attributes;
 use kepler_requests::step::FileStep;
-use kepler_requests::{Client, ErrorExt as _};
+use kepler_requests::{Client, Effect, ErrorExt as _, Failure};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
@@ -48,6 +48,35 @@ pub enum Change {
     },
 }
 
+/// A body that is longer than a part did not reach the node, and nothing was stored.
+///
+/// [`Request::send`] returns this only for a patch. The caller can send the whole file instead, which goes in parts.
+#[derive(Debug, thiserror::Error)]
+pub enum OversizedBodyError {
+    #[error("a proxy refused the request as too large")]
+    Refused,
+    /// A proxy that closes the connection at once resets it, and its 413 is lost.
+    #[error("the connection was closed during the upload")]
+    CutOff,
+}
+
+impl OversizedBodyError {
+    fn of(error: &Error, sending: &UploadProgress, length: u64) -> Option<Self> {
+        match error.failure()? {
+            Failure::Problem(problem) if problem.status == 413 && problem.kind != "too-large" => {
+                Some(Self::Refused)
+            }
+            Failure::Unreachable { effect: Effect::Unknown, proxy_status: None, .. }
+                if !sending.has_stalled() =>
+            {
+                // A body that was sent to its end may have been stored.
+                (sending.cancel() < length).then_some(Self::CutOff)
+            }
+            _ => None,
+        }
+    }
+}
+
 /// An upload as it is sent once.
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
@@ -64,16 +93,30 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Sends it to one node. A large source goes in parts, each to whichever node answers.
+    /// Sends it to one node. A source that is large, or too large for a proxy, goes in parts, each to whichever node answers.
     ///
     /// # Errors
     /// The request fails or stalls; or the source cannot be read, and nothing was stored.
     pub async fn send(self) -> Result<Receipt> {
-        let Self { client, upload, change, snapshot, bar } = self;
         let length = self.length()?;
         if self.is_multipart()? {
             return Box::pin(parts::store(self, length)).await;
         }
+        let error = match self.send_in_one_request(length).await {
+            Ok(receipt) => return Ok(receipt),
+            Err(error) => error,
+        };
+        let is_patch = matches!(self.change, Change::Ranges { size, .. } if length != Some(*size));
+        match error.downcast_ref::<OversizedBodyError>() {
+            Some(_) if !is_patch => Box::pin(parts::store(self, length)).await,
+            // A node that dies closes the connection too, and the whole file may be far larger than the patch.
+            Some(OversizedBodyError::CutOff) => self.send_in_one_request(length).await,
+            _ => Err(error),
+        }
+    }
+
+    async fn send_in_one_request(self, length: Option<u64>) -> Result<Receipt> {
+        let Self { client, upload, change, snapshot, bar } = self;
         if let Some(turn) = &upload.turn
             && let Some(outcome) = turn.send_in_page(self).await
         {
@@ -130,11 +173,19 @@ impl Request<'_> {
             Ok(_) if follows_refusal => client.lacked_room.store(false, Ordering::Relaxed),
             _ => {}
         }
-        match sending.broken() {
+        if let Some(error) = sending.broken() {
             // The node was not to blame.
-            Some(error) => Err(error).with_context(|| format!("read {}: nothing was stored", upload.source)),
-            None => receipt.with_context(|| FileStep::new("put", &upload.name)),
+            return Err(error).with_context(|| format!("read {}: nothing was stored", upload.source));
         }
+        if let Err(error) = &receipt
+            && let Some(length) = length
+            && length > parts::PART
+            && !matches!(change, Change::Append { .. })
+            && let Some(oversized) = OversizedBodyError::of(error, &sending, length)
+        {
+            return Err(oversized.into());
+        }
+        receipt.with_context(|| FileStep::new("put", &upload.name))
     }
 
     /// The number of bytes to send, if that is known.
