@@ -12,6 +12,7 @@ use kepler_local::paths::conflict_path;
 use kepler_protocol::name::Name;
 use kepler_requests::ErrorExt as _;
 use kepler_transfer::attempts::random_id;
+use kepler_transfer::upload::OversizedBodyError;
 
 use super::deadline;
 use super::drive::Drive;
@@ -202,6 +203,19 @@ impl Drive {
         {
             return Ok(entry);
         }
+        match self.send_changes(number, spool).await {
+            Err(error) if error.is::<OversizedBodyError>() => {}
+            sent => return sent,
+        }
+        // Only a whole file can be sent in parts.
+        if let (_, Some(base), _) = self.describe(number)? {
+            let unchanged = spool.unchanged();
+            ensure!(self.fill(spool, &base, unchanged, false).await?.is_empty(), BaseCollected);
+        }
+        self.send_changes(number, spool).await
+    }
+
+    async fn send_changes(&self, number: u64, spool: &mut Spool) -> Result<Entry> {
         let (path, base, stat) = self.describe(number)?;
         if let Some(base) = &base {
             // Fill the smallest gaps from the base, until the number of ranges is within the node's limit.
