@@ -192,6 +192,7 @@ test('types are words, and dates and numbers follow the locale', async () => {
 	await page.goto(`${node.url}/connect`);
 	await heading(page, 'A phone or tablet');
 	assert.deepEqual(await page.locator('h2').allTextContents(), ['A phone or tablet', 'A drive on Windows', 'A drive on a Mac or Linux', 'A synchronized folder']);
+	await page.getByText(/Ask the administrator for the program|Download the program/).waitFor();
 	await inspectIfFull(page, 'member-connect');
 	await close(page);
 });

@@ -1,6 +1,7 @@
 <!-- The steps that connect a phone, a drive and a synchronized folder. -->
 <script lang="ts">
 	import { shellWord } from '$lib/format/names';
+	import { DOWNLOADS_URL } from '$lib/release';
 	import { session } from '$lib/state/session.svelte';
 	import AppKeyDialog from './account/AppKeyDialog.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
@@ -63,6 +64,11 @@
 		<div class="body grid">
 			<p>The files stay on your computer too, so you can work offline. Install the <code>kepler</code> program, and run this in your home directory.</p>
 			<Secret label="Commands" text={syncCommands} />
+			<p class="hint">
+				{#if DOWNLOADS_URL}<a href={DOWNLOADS_URL} target="_blank" rel="noopener noreferrer">Download the program</a> for your system.
+				{:else if session.isMember}Ask the administrator for the program.
+				{:else}For Linux, the program is in the KeplerFS package. For Windows or a Mac, follow <code>docs/guide/CLIENTS.md</code> in the manual.{/if}
+			</p>
 		</div>
 	</section>
 </div>
