@@ -31,6 +31,7 @@ use anyhow::{Context as _, Result, anyhow};
 use futures::future::BoxFuture;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::Config;
+use kepler_base::installation::explain_denied_folder;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::roster::council;
 use kepler_catalog::roster::council::Bootstrap;
@@ -119,7 +120,7 @@ impl Node {
             None => None,
         };
         let s3_port = s3_listener.as_ref().and_then(|listener| Some(listener.local_addr().ok()?.port()));
-        let disk = Disk::open(&config, before.is_some()).await?;
+        let disk = Disk::open(&config, before.is_some()).await.map_err(explain_denied_folder)?;
         let founding = founding::decide(&config, &disk).await?;
         let founds = founding != Bootstrap::Join;
         let replica = replica_config(&config, &disk, founding)?;

@@ -55,6 +55,9 @@ const FOLDER_LISTS: [&str; 2] = ["CHUNK_DIRS", "BACKUP_DIRS"];
 const FILE_SETTINGS: [&str; 5] =
     ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE", "S3_SECRET_KEY_FILE"];
 
+/// The variable that tells a node where its settings are changed.
+pub(crate) const SETTINGS_SOURCE: &str = "KEPLER_SETTINGS_SOURCE";
+
 /// How long a node may take to stop; the unit allows the same.
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 
@@ -276,6 +279,7 @@ impl Service {
         let mut command = Command::new(node_program());
         let inherited = ["PATH", "HOME"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         command.env_clear().envs(inherited).env("DATA_DIR", &self.default_data_dir).current_dir("/");
+        command.env(SETTINGS_SOURCE, "user-file");
         command.envs(settings.variables().filter(|(_, value)| !value.is_empty()));
         command
     }

@@ -8,6 +8,7 @@
 //! | [`telemetry`] | logs and metrics |
 //! | [`throttle`] | makes background traffic wait for its share of the bandwidth |
 //! | [`listen`], [`interfaces`], [`machine`] | listening sockets, and this machine's addresses, identity and limits |
+//! | [`installation`] | where the settings come from, so that advice fits |
 //! | [`staged`] | the atomic replacement of a file |
 //! | [`entry`] | a chunk on its way between the store and the swarm |
 //!
@@ -16,6 +17,7 @@
 pub mod clock;
 pub mod config;
 pub mod entry;
+pub mod installation;
 pub mod interfaces;
 pub mod listen;
 pub mod machine;

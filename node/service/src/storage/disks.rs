@@ -1,12 +1,13 @@
 //! Lists and changes the disks of any member, and answers such requests of other members.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use futures::future::BoxFuture;
 use kepler_api::{DiskRequest, NodeDisks};
+use kepler_base::installation::{SettingsSource, explain_denied_folder};
 use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
 use kepler_replication::Handles;
 use kepler_store::DiskCommandError;
@@ -126,20 +127,31 @@ impl MemberDisks {
         }
     }
 
+    /// The asker turns [`DiskAnswer::UnlistedFolder`] into a `kepler init` command, which cannot change an environment.
+    fn unlisted_folder(&self, path: &Path) -> DiskAnswer {
+        let listed = self.backup_dirs.iter().map(|folder| folder.display().to_string()).collect();
+        match SettingsSource::of_this_process() {
+            SettingsSource::SystemService => DiskAnswer::UnlistedFolder { listed, is_system_service: true },
+            SettingsSource::UserFile => DiskAnswer::UnlistedFolder { listed, is_system_service: false },
+            SettingsSource::Environment => DiskAnswer::Failed(format!(
+                "{} is not in a folder of {}'s BACKUP_DIRS setting: add it to that environment variable, and restart \
+                 the node. A container also needs the folder as a volume",
+                path.display(),
+                self.handles.me
+            )),
+        }
+    }
+
     async fn try_backup_folder(&self, path: PathBuf) -> anyhow::Result<DiskAnswer> {
         if !self.backup_dirs.iter().any(|folder| path.starts_with(folder)) {
-            return Ok(DiskAnswer::UnlistedFolder {
-                listed: self.backup_dirs.iter().map(|folder| folder.display().to_string()).collect(),
-                // systemd sets it, and `kepler init --user` does not pass it on.
-                is_system_service: std::env::var_os("INVOCATION_ID").is_some(),
-            });
+            return Ok(self.unlisted_folder(&path));
         }
         let backup_dirs = self.backup_dirs.clone();
         let attempt = async {
             let turn = self.folder_turns.clone().acquire_owned().await?;
             let work = move || {
                 let _turn = turn;
-                kepler_offsite::try_folder(&path, &backup_dirs)
+                kepler_offsite::try_folder(&path, &backup_dirs).map_err(explain_denied_folder)
             };
             tokio::task::spawn_blocking(work).await?
         };
