@@ -248,6 +248,8 @@ kinds! {
     SHARED_MACHINE = "shared-machine";
     /// Members accept different API tokens.
     API_TOKENS = "api-tokens";
+    /// A member still has `NEW_CLUSTER=yes`.
+    NEW_CLUSTER_SET = "new-cluster-set";
     /// All access keys could stop working.
     KEYS_AT_RISK = "keys-at-risk";
 

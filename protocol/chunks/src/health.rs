@@ -128,6 +128,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         host_findings.push(finding);
     }
     findings.extend(hosts::clock_jumps(facts.conditions));
+    findings.extend(hosts::new_cluster_settings(facts.conditions));
     // A node that its own clock cuts off knows nothing about the others, and must not blame them.
     if !hosts::is_cut_off(&nodes) {
         report_chunks(&facts, &health, &nodes, &mut findings);

@@ -159,6 +159,7 @@ impl Responder {
     async fn own_report_unboxed(&self) -> Option<NodeReport> {
         let NodeReport { mut health, mut condition } = self.replicator.health().await?;
         condition.write_failure = self.store.chunks().write_failure().await;
+        condition.has_new_cluster_setting = kepler_base::installation::has_new_cluster_setting();
         match self.expiry_clock.jump_ms().await {
             Ok(jump) => condition.clock_jump_ms = jump,
             Err(error) => warn!(%error, "health lacks the state of the clock"),

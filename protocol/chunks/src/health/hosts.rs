@@ -51,6 +51,18 @@ pub(super) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = H
     })
 }
 
+/// A note for each member that would take a missing volume for a first start.
+pub(super) fn new_cluster_settings(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
+    conditions.iter().filter(|(_, condition)| condition.has_new_cluster_setting).map(|(node, _)| {
+        let text = format!(
+            "{node} still has NEW_CLUSTER=yes, so without its volume it would found an empty cluster"
+        );
+        note(ProblemKind::NEW_CLUSTER_SET, text)
+            .on(*node)
+            .remedy("remove that variable, and recreate the container")
+    })
+}
+
 /// Whether the node that was asked reaches no other because its clock is unset. No other node with such a clock can answer.
 pub(super) fn is_cut_off(nodes: &[NodeHealth]) -> bool {
     nodes.len() > 1 && nodes.iter().any(|node| node.answered && node.clock_unset)

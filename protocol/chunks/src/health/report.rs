@@ -33,6 +33,10 @@ pub struct NodeCondition {
     /// Why each removal that it has accepted is not done yet.
     #[n(6)]
     pub removal_obstacles: BTreeMap<NodeId, String>,
+    /// It was started with `NEW_CLUSTER=yes`.
+    #[n(7)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub has_new_cluster_setting: bool,
 }
 
 impl NodeCondition {

@@ -622,3 +622,12 @@ fn a_repair_that_lacks_room_names_its_size_and_the_machine_to_start() {
     );
     assert!(said.contains("First start n3, since n0"), "{said}");
 }
+
+#[test]
+fn a_leftover_new_cluster_setting_is_a_note() {
+    let condition = NodeCondition { has_new_cluster_setting: true, ..NodeCondition::default() };
+    let health = health_with(&roster(3, 3), &[], &[(id("n1"), condition)].into(), |_, _| ());
+    let note = health.problems.iter().find(|problem| problem.kind.as_str() == "new-cluster-set").unwrap();
+    assert_eq!(note.node, Some(id("n1")));
+    assert!(!note.is_fault());
+}
