@@ -6,6 +6,7 @@
 //! | [`settings`] | the environment file |
 //! | [`service`] | where the node's files are, and starting and stopping it, with systemd or without |
 //! | [`draft`] | new settings, checked before anything is written or an invitation is spent |
+//! | [`volume`] | the files and variables of a node that `kepler run` starts |
 //! | [`redeem`] | trading an invitation for the cluster's secrets |
 //!
 //! Invariant: saved secrets and stored data are never replaced or deleted, so any of these commands can be repeated.
@@ -21,3 +22,5 @@ pub mod redeem;
 pub mod service;
 #[cfg(target_os = "linux")]
 pub mod settings;
+#[cfg(target_os = "linux")]
+pub mod volume;

@@ -27,6 +27,9 @@ use super::settings::{Port, Settings, Syntax, replace_private};
 
 const UNIT: &str = "kepler-node.service";
 
+pub(crate) const SETTINGS_FILE: &str = "kepler.env";
+pub(crate) const CLAIM_FILE: &str = "join.claim";
+
 /// The folder of the unit's drop-ins, and the one that names another data directory.
 const DROP_INS: &str = "/etc/systemd/system/kepler-node.service.d";
 const DATA_DIR_DROP_IN: &str = "data-dir.conf";
@@ -100,23 +103,20 @@ impl Service {
     /// The package's node if there is a unit and systemd runs, unless `as_user`; otherwise this user's.
     ///
     /// # Errors
-    /// The package's node needs root; or another command is changing the node.
+    /// The package's node needs root; a container runs the node; or another command is changing the node.
     pub fn open(as_user: bool) -> Result<Self> {
+        if is_in_node_container() {
+            let why = "this container starts and stops its node: to change a setting, put it into the container's \
+                       environment and recreate the container. --set NAME=VALUE is the variable NAME, --address is \
+                       ADVERTISE_ADDR, and an invitation is INVITATION";
+            return Err(Failure::Usage(why.to_owned()).into());
+        }
         if is_packaged() && !as_user && !users::is_root() {
             let why = "the package's node belongs to root: run this command with sudo, or add --user for a node of your own";
             return Err(Failure::Usage(why.to_owned()).into());
         }
         let mut service = Self::of(is_packaged() && !as_user)?;
-        let folder = &service.folder;
-        let lock = files::create_private_folder(folder).and_then(|()| File::open(folder));
-        let lock = lock.with_context(|| format!("create {}", folder.display()))?;
-        match lock.try_lock() {
-            Err(TryLockError::WouldBlock) => {
-                bail!("another kepler command is changing this node: wait until it has finished")
-            }
-            locked => locked.with_context(|| format!("lock {}", folder.display()))?,
-        }
-        service.lock = Some(lock);
+        service.lock = Some(lock_folder(&service.folder)?);
         Ok(service)
     }
 
@@ -223,12 +223,12 @@ impl Service {
 
     /// The environment file.
     pub fn settings_file(&self) -> PathBuf {
-        self.folder.join("kepler.env")
+        self.folder.join(SETTINGS_FILE)
     }
 
     /// The file that lets an interrupted join ask for its invitation again.
     pub fn claim_file(&self) -> PathBuf {
-        self.folder.join("join.claim")
+        self.folder.join(CLAIM_FILE)
     }
 
     /// The data directory under these settings.
@@ -476,10 +476,29 @@ impl Service {
     }
 }
 
+/// Creates the folder of a node's settings, and locks it.
+pub(crate) fn lock_folder(folder: &Path) -> Result<File> {
+    let lock = files::create_private_folder(folder).and_then(|()| File::open(folder));
+    let lock = lock.with_context(|| format!("create {}", folder.display()))?;
+    match lock.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            bail!("another kepler command is changing this node: wait until it has finished")
+        }
+        locked => locked.with_context(|| format!("lock {}", folder.display()))?,
+    }
+    Ok(lock)
+}
+
 /// Whether the unit is installed and systemd runs.
 fn is_packaged() -> bool {
     let has_unit = UNIT_FOLDERS.iter().any(|folder| Path::new(folder).join(UNIT).exists());
     has_unit && Path::new("/run/systemd/system").is_dir()
+}
+
+/// Whether this process runs in a container of our image that has a node.
+fn is_in_node_container() -> bool {
+    let has_node = std::env::var_os("DATA_DIR").is_some_and(|path| holds_node(Path::new(&path)));
+    has_node && std::env::var_os("KEPLER_CONTAINER").is_some()
 }
 
 /// Whether a node has run in this folder.

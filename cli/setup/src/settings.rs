@@ -16,7 +16,7 @@ use self::syntax::SettingsLine;
 pub use self::syntax::Syntax;
 
 const HEADER: &str = "# Settings of this machine's KeplerFS node, and the cluster's secrets. `kepler-node --help` lists all settings.
-# After a change, run `kepler stop` and `kepler start`.";
+# After a change, run `kepler stop` and `kepler start`, or restart the container.";
 
 /// The lines of the file.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,6 +36,11 @@ impl Settings {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::parse(HEADER, syntax)),
             Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
         }
+    }
+
+    pub(crate) fn of(variables: impl Iterator<Item = (String, String)>) -> Self {
+        let lines = variables.map(|(name, value)| SettingsLine::assigning(&name, &value)).collect();
+        Self { lines, has_byte_order_mark: false }
     }
 
     fn parse(text: &str, syntax: Syntax) -> Self {

@@ -51,6 +51,11 @@ impl User {
     }
 }
 
+/// The numbers of this process's user and group.
+pub fn own_ids() -> (u32, u32) {
+    (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw())
+}
+
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
