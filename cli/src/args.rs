@@ -516,6 +516,14 @@ In /etc/fstab:
   sudo kepler join kepler1qrib...
   sudo kepler join --name attic       asks for the invitation")]
     Join(Join),
+    /// Run a node in the foreground, as a container does.
+    ///
+    /// Takes the first that applies: the settings saved in DATA_DIR, the variable INVITATION, or NEW_CLUSTER=yes.
+    /// The last two need NODE_ID. With none of them, it only runs kepler-node. Other variables are settings of
+    /// the node, and override the saved ones. A new INVITATION renews a member's secrets.
+    #[command(after_help = "Example:
+  DATA_DIR=/data BIND_ADDR=0.0.0.0 NODE_ID=nas NEW_CLUSTER=yes kepler run")]
+    Run,
     /// Start this machine's node.
     #[command(after_help = "Example:
   kepler start")]

@@ -81,6 +81,8 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         #[cfg(target_os = "linux")]
         Command::Join(flags) => return setup::join(output, flags, given).await,
         #[cfg(target_os = "linux")]
+        Command::Run => return setup::run::run(output, given),
+        #[cfg(target_os = "linux")]
         Command::Start(scope) => return setup::start(output, scope),
         #[cfg(target_os = "linux")]
         Command::Stop(scope) => return setup::stop(output, scope),
@@ -95,6 +97,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         Command::Node { .. }
         | Command::Init(_)
         | Command::Join(_)
+        | Command::Run
         | Command::Start(_)
         | Command::Stop(_)
         | Command::Reset(_)
@@ -249,6 +252,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Node { .. }
         | Command::Init(_)
         | Command::Join(_)
+        | Command::Run
         | Command::Start(_)
         | Command::Stop(_)
         | Command::Reset(_)

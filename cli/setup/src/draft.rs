@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::platform::{files, host_name};
@@ -80,25 +80,6 @@ impl Draft {
 
     pub fn data_dir(&self) -> PathBuf {
         self.service.data_dir(&self.settings)
-    }
-
-    /// What the node would contribute; `None` if its disks cannot be measured.
-    pub fn offer(&self) -> Option<Offer> {
-        let capacity = match self.settings.get("CAPACITY") {
-            Some(text) => typed::size(&text)?,
-            None => self.free_space_of_disks()?,
-        };
-        Some(Offer { capacity, zone: self.settings.get("ZONE") })
-    }
-
-    fn free_space_of_disks(&self) -> Option<u64> {
-        let text = self.settings.get("CHUNK_DIRS");
-        let listed = text.as_deref().map(|text| typed::folders(text, None)).transpose().ok()?;
-        let mut by_device = BTreeMap::new();
-        for folder in listed.into_iter().flatten().chain([self.data_dir()]) {
-            by_device.insert(files::device(&folder.metadata().ok()?), files::free_bytes(&folder)?);
-        }
-        Some(by_device.values().sum())
     }
 
     fn keeps_its_data(&self) -> Result<(), Failure> {
@@ -261,6 +242,25 @@ impl Draft {
         self.saved = self.settings.clone();
         service.enable()
     }
+}
+
+/// What the node would contribute; `None` if its disks cannot be measured.
+pub fn offer(settings: &Settings, data_dir: &Path) -> Option<Offer> {
+    let capacity = match settings.get("CAPACITY") {
+        Some(text) => typed::size(&text)?,
+        None => free_space_of_disks(settings, data_dir)?,
+    };
+    Some(Offer { capacity, zone: settings.get("ZONE") })
+}
+
+fn free_space_of_disks(settings: &Settings, data_dir: &Path) -> Option<u64> {
+    let text = settings.get("CHUNK_DIRS");
+    let listed = text.as_deref().map(|text| typed::folders(text, None)).transpose().ok()?;
+    let mut by_device = BTreeMap::new();
+    for folder in listed.into_iter().flatten().chain([data_dir.to_owned()]) {
+        by_device.insert(files::device(&folder.metadata().ok()?), files::free_bytes(&folder)?);
+    }
+    Some(by_device.values().sum())
 }
 
 /// The address from which this machine uses its default route. No packet is sent.

@@ -23,7 +23,7 @@ const START: [(&str, &str); 9] = [
 
 /// Headings and their commands, in the order shown.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Setup", &["init", "invite", "join", "https", "start", "stop", "reset", "node", "dev"]),
+    ("Setup", &["init", "invite", "join", "https", "start", "stop", "reset", "run", "node", "dev"]),
     ("Transfer", &["put", "get", "cat", "append", "sync", "mount"]),
     ("File", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("History", &["log", "restore", "undelete", "snapshot", "history"]),

@@ -1,9 +1,10 @@
-//! `kepler init`, `join`, `start`, `stop` and `reset`.
+//! `kepler init`, `join`, `run`, `start`, `stop` and `reset`.
 
 mod finish;
 pub mod hooks;
 mod rejoin;
 pub mod reset;
+pub mod run;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::net::{IpAddr, UdpSocket};
@@ -13,10 +14,11 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::invitation::message::{Appraisal, Offer, Refusal, Request, Welcome};
 use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host};
+use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 use kepler_requests::login::LoginOptions;
 use kepler_requests::{Client, Failure};
-use kepler_setup::draft::{Draft, own_address};
+use kepler_setup::draft::{Draft, offer, own_address};
 use kepler_setup::redeem::redeem;
 use kepler_setup::service::{Service, holds_node};
 use kepler_setup::settings::{Settings, replace_private};
@@ -117,7 +119,8 @@ pub async fn join(
     let returns = is_same_cluster && draft.has_left();
     if is_same_cluster && !returns {
         draft.check(&flags)?;
-        let outcome = rejoin::renew_secrets(output, &invitation, &mut draft)?;
+        let request = join_request(&invitation, &draft.service.claim_file(), draft.name()?)?;
+        let outcome = rejoin::renew_secrets(output, &invitation, request, &mut draft.settings)?;
         return finish(output, draft, outcome, given).await.map(drop);
     }
     let is_chosen = draft.settings.get("NODE_ID").is_some();
@@ -126,25 +129,18 @@ pub async fn join(
     }
     draft.check(&flags)?;
 
-    let request = Request { is_chosen, ..join_request(&invitation, &draft)? };
+    let request =
+        Request { is_chosen, ..join_request(&invitation, &draft.service.claim_file(), draft.name()?)? };
+    let offer = offer(&draft.settings, &data_dir);
     output.note(&format!("asking {} to admit this machine", invitation.contacts[0].address()));
-    let (welcome, own) = ask_for_welcome(output, &invitation, request, draft.offer().as_ref()).await?;
+    let (welcome, own) = ask_for_welcome(output, &invitation, request, offer.as_ref()).await?;
     if let Some(appraisal) = &welcome.appraisal {
         show_appraisal(output, appraisal).await?;
     }
 
-    draft.settings.set("NODE_ID", welcome.name.as_str())?;
     draft.settings.set_default("DATA_DIR", &data_dir.to_string_lossy())?;
     draft.choose_addresses(Some(own))?;
-    rejoin::take_secrets(output, &mut draft.settings, &welcome)?;
-    for (name, value) in [
-        ("CLUSTER_ID", cluster),
-        ("SEEDS", welcome.seeds.join(",")),
-        ("REPLICATION_FACTOR", welcome.replication_factor.to_string()),
-    ] {
-        draft.settings.set(name, &value)?;
-    }
-    draft.settings.set_default("CHUNK_SIZE_MB", &welcome.chunk_size_mb.to_string())?;
+    take_welcome(output, &mut draft.settings, &invitation, &welcome)?;
     if returns {
         // Saved first: without the file, the next boot starts the node with whatever settings there are.
         draft.settings.save(&draft.service.settings_file())?;
@@ -154,13 +150,33 @@ pub async fn join(
     finish(output, draft, Outcome::Joined, given).await.map(drop)
 }
 
-fn join_request(invitation: &Invitation, draft: &Draft) -> Result<Request> {
+/// Sets what a new member gets from its cluster.
+fn take_welcome(
+    output: &Output,
+    settings: &mut Settings,
+    invitation: &Invitation,
+    welcome: &Welcome,
+) -> Result<()> {
+    settings.set("NODE_ID", welcome.name.as_str())?;
+    rejoin::take_secrets(output, settings, welcome)?;
+    for (name, value) in [
+        ("CLUSTER_ID", invitation.cluster.to_string()),
+        ("SEEDS", welcome.seeds.join(",")),
+        ("REPLICATION_FACTOR", welcome.replication_factor.to_string()),
+    ] {
+        settings.set(name, &value)?;
+    }
+    settings.set_default("CHUNK_SIZE_MB", &welcome.chunk_size_mb.to_string())?;
+    Ok(())
+}
+
+fn join_request(invitation: &Invitation, claim_file: &Path, name: NodeId) -> Result<Request> {
     Ok(Request {
         cluster: invitation.cluster,
         secret: invitation.secret,
         expires: invitation.expires,
-        claim: claim(&draft.service.claim_file())?,
-        name: draft.name()?,
+        claim: claim(claim_file)?,
+        name,
         is_chosen: false,
         may_replace: Some(true),
     })

@@ -49,6 +49,7 @@ fn every_verb_has_help_and_the_main_help_names_the_exit_codes() {
         "init",
         "invite",
         "join",
+        "run",
         "start",
         "stop",
         "dev",

@@ -131,7 +131,7 @@ pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
 }
 
 /// Logs this user in. A saved login with another key is set aside, because it may hold the only copy of that key.
-fn save_login(output: &Output, login: &Login) -> Result<()> {
+pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
     let path = login::path()?;
     let is_other = |saved: Login| saved.token.is_some() && saved.token != login.token;
     if Login::load(&path).map_or(true, |saved| saved.is_some_and(is_other)) {

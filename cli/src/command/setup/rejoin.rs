@@ -4,18 +4,22 @@ use anyhow::{Result, ensure};
 use kepler_protocol::invitation::Invitation;
 use kepler_protocol::invitation::message::{Refusal, Request, Welcome};
 use kepler_protocol::typed;
-use kepler_setup::draft::Draft;
 use kepler_setup::redeem::redeem;
 use kepler_setup::settings::Settings;
 use kepler_terminal::output::Output;
 
 use super::finish::Outcome;
 
-/// Gives the draft the cluster's current secrets, unless the cluster sees this machine running.
+/// Gives the settings the cluster's current secrets, unless the cluster sees this machine running.
 ///
 /// A refusal is no error, because `join` may be repeated with an invitation that is used or has expired.
-pub fn renew_secrets(output: &Output, invitation: &Invitation, draft: &mut Draft) -> Result<Outcome> {
-    let request = Request { is_chosen: true, ..super::join_request(invitation, draft)? };
+pub fn renew_secrets(
+    output: &Output,
+    invitation: &Invitation,
+    request: Request,
+    settings: &mut Settings,
+) -> Result<Outcome> {
+    let request = Request { is_chosen: true, ..request };
     let name = request.name;
     output.note("this machine is already in that cluster: asking whether its secrets are up to date");
     let welcome = match redeem(invitation, &request, None) {
@@ -36,12 +40,12 @@ pub fn renew_secrets(output: &Output, invitation: &Invitation, draft: &mut Draft
         "the invitation was used for the name {}: make a new one with `kepler invite`",
         welcome.name
     );
-    if !take_secrets(output, &mut draft.settings, &welcome)? {
+    if !take_secrets(output, settings, &welcome)? {
         output.note("its secrets are up to date, and the invitation is now used");
         return Ok(Outcome::Unchanged);
     }
     // The members that it knew may be gone.
-    draft.settings.set("SEEDS", &welcome.seeds.join(","))?;
+    settings.set("SEEDS", &welcome.seeds.join(","))?;
     output.note("this machine gets the current cluster key and API token, and keeps its data");
     Ok(Outcome::Joined)
 }
