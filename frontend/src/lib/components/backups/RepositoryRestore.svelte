@@ -38,6 +38,7 @@
 				{#if place.kind === 'disk' && place.folder.trim()}
 					<Secret label="On a new machine, allow the folder first" text="sudo kepler init --set BACKUP_DIRS={shellWord(place.folder.trim())}" />
 					<p class="hint">If the machine has other backup folders, list them too, with commas.</p>
+					<p class="hint">For a container, mount the folder as a volume and set the variable <code>BACKUP_DIRS</code> instead.</p>
 				{/if}
 				<TextField label="Password of the backup" required hint="With its dashes." bind:value={password} />
 				<ErrorNotice text={submission.error} />

@@ -53,7 +53,10 @@
 	{#if advice}<p>{advice}</p>{/if}
 	{#each remarks as text, index (index)}<Notice tone="warn" {text} />{/each}
 	{#if disk.adopted}<p class="muted">Its folder <code>adopted</code> has {size(disk.adopted.bytes)}. <a href="/cluster/health">Health</a> says when you can delete it.</p>{/if}
-	{#if isRemovable}<Secret label="To remove it, run on {machine}" text={listCommand(listedFolders(disks).filter((path) => path !== disk.path))} />{/if}
+	{#if isRemovable}
+		<Secret label="To remove it, run on {machine}" text={listCommand(listedFolders(disks).filter((path) => path !== disk.path))} />
+		<p class="hint">For a container, change the variable <code>CHUNK_DIRS</code> instead.</p>
+	{/if}
 
 	{#if chosen}
 		{@const action = chosen}

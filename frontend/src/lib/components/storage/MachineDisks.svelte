@@ -51,6 +51,7 @@
 		{#if /^\/[^,]+$/.test(folder.trim())}
 			<Secret label="Run on {machine}" text={listCommand([...listedFolders(remote.value), folder.trim()])} />
 			<p class="hint">Only a person at the machine can allow a folder. The command restarts KeplerFS there, and the disk then appears here.</p>
+			<p class="hint">For a container, mount the folder as a volume and set the variable <code>CHUNK_DIRS</code> instead.</p>
 		{/if}
 		{#snippet actions()}<button class="button primary" onclick={() => (isAdding = false)}>Done</button>{/snippet}
 	</Dialog>
