@@ -4,6 +4,7 @@
 	import { dateTime } from '$lib/format/format';
 	import { explain } from '$lib/state/explain';
 	import { live } from '$lib/state/live.svelte';
+	import ContainerInvitation from './ContainerInvitation.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 	import NodeText from './NodeText.svelte';
@@ -36,6 +37,7 @@
 	{#if made}
 		<Secret label="Run on the new machine" text="kepler join {made.invitation}" />
 		<p>With the package installed, put <code>sudo</code> in front. The new machine must be able to reach {made.addresses.join(' or ')}.</p>
+		<ContainerInvitation invitation={made.invitation} members={earlierMachines} />
 		<div role="status">
 			{#if newcomer?.state === 'running'}<Notice tone="good" text="{newcomer.id} has joined." />
 			{:else}<Notice tone="plain" text={newcomer ? `${newcomer.id} is joining…` : 'Waiting for a new machine…'} />{/if}
@@ -45,7 +47,7 @@
 			{#if made.local_only}
 				<p class="hint">
 					This works only inside your network. For a machine elsewhere, forward one machine's TCP and UDP ports on the router, run
-					<code>kepler init --address PUBLIC_NAME</code> there, and invite again.
+					<code>kepler init --address PUBLIC_NAME</code> there (in a container, set <code>ADVERTISE_ADDR</code>), and invite again.
 				</p>
 			{/if}
 			<p class="hint">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>
