@@ -1,4 +1,4 @@
-# A KeplerFS node with its web UI and the `kepler` command. examples/compose.yaml runs three.
+# A KeplerFS node with its web UI and the `kepler` command. examples/compose.machine.yaml runs one.
 #
 #   docker build -t keplerfs .
 #
@@ -24,15 +24,16 @@ COPY --from=compile /src/target/release/kepler /src/target/release/kepler-node /
 
 FROM docker.io/library/debian:bookworm-slim
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends ca-certificates curl \
+ && apt-get install --yes --no-install-recommends ca-certificates curl ffmpeg libheif-examples poppler-utils \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 10001 --user-group --home-dir /data --shell /usr/sbin/nologin kepler \
  && install -d -m 0700 -o kepler -g kepler /data
 COPY --from=programs /kepler /kepler-node /usr/local/bin/
 COPY packaging/healthcheck /usr/local/bin/kepler-healthcheck
 USER 10001:10001
-ENV DATA_DIR=/data BIND_ADDR=0.0.0.0
+# The login of `kepler` is in the volume, also for a user without a home.
+ENV DATA_DIR=/data BIND_ADDR=0.0.0.0 XDG_CONFIG_HOME=/data/.config KEPLER_CONTAINER=yes
 VOLUME /data
 EXPOSE 3000/tcp 4000/udp 5000/tcp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["kepler-healthcheck"]
-CMD ["kepler-node"]
+CMD ["kepler", "run"]

@@ -1,0 +1,16 @@
+# The first machine of a cluster. `docker compose logs` shows the link to the set-up.
+# For each further machine, "Add a machine" in the web UI gives a file like this one.
+services:
+  kepler:
+    build: ..
+    restart: unless-stopped
+    stop_grace_period: 60s
+    network_mode: host
+    environment:
+      NODE_ID: nas
+      # Remove this after the first start.
+      NEW_CLUSTER: "yes"
+      MDNS: "on"
+    volumes: ["data:/data"]
+
+volumes: {data: {}}
