@@ -15,7 +15,7 @@ kepler invite &>said
 ok 'the logged link leads to an admin'
 
 mkdir second
-CHUNK_DIRS=$work/second start 2
+KEPLER_SETTINGS_SOURCE=user-file CHUNK_DIRS=$work/second start 2
 eventually kepler disk list --machine n2
 kepler disk drain --machine n2 "$work/second" --json | jq --exit-status '.node == "n2" and .disks[1].state == "drained"'
 refuses "$work/second" kepler disk forget --machine n2 /none

@@ -22,7 +22,7 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN, HTTP_BIND_ADDR: '0.0.0.0' } }, 
 	disk = join(cluster.folder, 'disk2');
 	for (const folder of [usb, disk]) mkdirSync(folder);
 	// The pages are those of node-a, and the disks are on node-b.
-	Object.assign(cluster.env, { BACKUP_DIRS: usb, CHUNK_DIRS: disk });
+	Object.assign(cluster.env, { BACKUP_DIRS: usb, CHUNK_DIRS: disk, KEPLER_SETTINGS_SOURCE: 'user-file' });
 	await cluster.add();
 	await cluster.settled();
 });
