@@ -164,8 +164,8 @@ pub fn word(status: &impl serde::Serialize) -> String {
 pub fn count(number: u64, word: &str) -> String {
     match word.strip_suffix('y') {
         _ if number == 1 => format!("1 {word}"),
-        Some(stem) => format!("{number} {stem}ies"),
-        None => format!("{number} {word}s"),
+        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{number} {stem}ies"),
+        _ => format!("{number} {word}s"),
     }
 }
 

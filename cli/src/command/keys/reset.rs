@@ -94,7 +94,8 @@ fn lists(review: &KeyResetReview) -> String {
     if !review.users.is_empty() {
         let rows = review.users.iter().map(|user| {
             let added = user.created_at.to_seconds_string();
-            [user.name.to_string(), added, user.home.to_string(), rights(&user.grants)]
+            let grants = if user.grants.is_empty() { "-".to_owned() } else { rights(&user.grants) };
+            [user.name.to_string(), added, user.home.to_string(), grants]
         });
         parts.push(table(["USER", "ADDED", "HOME", "MAY ALSO"], rows));
     }
