@@ -55,7 +55,11 @@ touch "recall-$(tail -1 asked)" claimed
 crash_and_listen_on_ipv6
 eventually has_asked 4
 [ "$(issued)" = 3 ] || fail "the recalled certificate was not replaced"
-kepler https renew
+stolen_key=$(served -pubkey)
+kepler key reset --yes
+eventually has_asked 5
+[ "$(served -pubkey)" != "$stolen_key" ] || fail "a reset of the keys kept that of https"
+kepler key reset --yes 2>&1 | grep 'https keeps its old key'
 refuses 'renewed early 3 times within a week' kepler https renew
 [ "$(issued)" = 4 ] || fail "the node ordered more than it needs"
 ok "a recalled certificate is replaced at once, within the weekly limit"
