@@ -17,6 +17,7 @@ import os
 import re
 import socket
 import struct
+import subprocess
 import sys
 import time
 import zlib
@@ -260,6 +261,20 @@ def passwords(_):
     unlock = {"token": f"{key['id']}.{key['secret']}", "password": PASSWORD}
     member("POST /v1/unlock", unlock, wrong_body={**unlock, "token": f"{key['id']}.wrong"})
     member("DELETE /v1/keys/{id}", id=key["id"])
+
+
+@scenario
+def second_factors(_: int) -> None:
+    secret = member("POST /v1/second-factor/seed")["secret"]
+    otp = subprocess.check_output(["oathtool", "--totp", "--base32", secret], text=True)
+    codes = member("POST /v1/second-factor/enable", {"password": PASSWORD, "secret": secret, "otp": otp})["codes"]
+    right = {"session": {"user": "anna", "password": PASSWORD}, "otp": codes[0]}
+    wrong = {"session": {"user": "", "password": ""}, "otp": ""}
+    session = member("POST /v1/sessions/second-factor", right, wrong_body=wrong)
+    member("DELETE /v1/keys/{id}", id=session["token"].split(".")[0])
+    member("GET /v1/second-factors")
+    member("POST /v1/second-factor/disable", {"password": PASSWORD, "otp": codes[1]})
+    admin("DELETE /v1/second-factors/{name}", name="anna")
 
 
 @scenario
