@@ -8,6 +8,7 @@ use futures::TryStreamExt as _;
 use kepler_client::{Client, Effect, ErrorKind, PutOptions};
 use kepler_tests::cluster::{Node, random_bytes};
 use kepler_tests::command::text;
+use kepler_tests::relay::Relay;
 use kepler_tests::situations::for_member;
 
 fn client(node: &Node) -> Result<Client> {
@@ -82,5 +83,21 @@ async fn an_error_says_what_to_do_and_whether_anything_changed() -> Result<()> {
         unreachable.err().map(|error| (error.kind(), error.effect())),
         refused(ErrorKind::Unavailable)
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bytes_that_a_proxy_refuses_go_in_parts() -> Result<()> {
+    let cluster = for_member(1).await?;
+    let relay = Relay::start(&cluster.nodes).await?;
+    relay.limit_bodies(32 << 20);
+    let key = cluster.nodes[0].member_key().context("a member is signed in")?;
+    let proxied = Client::builder(relay.url.clone()).token(key).build()?;
+    let mut film = vec![0_u8; 32 << 20];
+    film.extend(b"the end");
+    proxied.put("anna/film", film.clone(), PutOptions::new()).await?;
+    let mut stored: Vec<u8> = Vec::new();
+    proxied.get("anna/film", &mut stored).await?;
+    ensure!(stored == film);
     Ok(())
 }

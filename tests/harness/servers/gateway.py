@@ -6,6 +6,8 @@ Each line has a fault and a pattern for "METHOD PATH":
 504         passes the request on, and answers 504
 403, 404    refuses the request
 429, 503    refuses it as a busy node does
+413         refuses a body of over 32 MiB, once it has arrived
+reset       closes the connection on such a body, without an answer
 hold        waits until the line is removed, and creates the file `held` meanwhile
 unanimous   hides concurrent versions
 moving      says in the feed that shared/old/ is moving to shared/new/
@@ -28,12 +30,17 @@ class Proxy(BaseHTTPRequestHandler):
         return None
 
     def relay(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        length = int(self.headers.get("Content-Length", 0))
+        is_oversized = length > 32 << 20
+        if is_oversized and self.fault() == "reset":
+            self.log_request("reset")
+            return
+        body = self.rfile.read(length)
         while self.fault() == "hold":
             Path("held").touch()
             time.sleep(0.05)
         fault = self.fault()
-        if fault in ("403", "404", "502"):
+        if fault in ("403", "404", "502") or (is_oversized and fault == "413"):
             self.send_error(int(fault))
             return
         if fault in ("429", "503"):

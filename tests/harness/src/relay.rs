@@ -34,6 +34,7 @@ struct State {
     delayed: Vec<u8>,
     /// The end of the next answer that is damaged.
     damaging: Option<&'static str>,
+    max_body_bytes: Option<u64>,
 }
 
 /// One that serves until it is dropped.
@@ -61,6 +62,11 @@ impl Relay {
     /// Its address twice: whoever is given several looks for no others.
     pub fn only(&self) -> String {
         format!("{0},{0}", self.url)
+    }
+
+    /// Answers 413 to longer bodies from now on.
+    pub fn limit_bodies(&self, bytes: u64) {
+        self.state.lock().max_body_bytes = Some(bytes);
     }
 
     pub fn requests(&self) -> usize {
@@ -127,6 +133,10 @@ async fn serve(client: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
     request.extend(b"Connection: close\r\n\r\n");
     let head = String::from_utf8_lossy(&request).into_owned();
     (&mut client).take(length).read_to_end(&mut request).await?;
+    let is_oversized = state.lock().max_body_bytes.is_some_and(|limit| length > limit);
+    if is_oversized {
+        return Ok(client.write_all(&error_page("413 Payload Too Large")).await?);
+    }
     let (node, loss) = {
         let mut state = state.lock();
         state.requests += 1;
