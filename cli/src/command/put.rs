@@ -334,7 +334,12 @@ pub fn describe_as(verb: &str, receipt: &Receipt) -> String {
     } else {
         format!("{}  {} ", receipt.cid, receipt.name)
     };
-    let mut text = format!("{file} ({}, {form} durable on {}", size(receipt.size), holders(replicas));
+    let mut text = format!("{file} ({}, {form} durable", size(receipt.size));
+    // An upload link is not told the nodes.
+    let holders = holders(replicas);
+    if !holders.is_empty() {
+        text.push_str(&format!(" on {holders}"));
+    }
     for queued in &replicas.queued {
         text.push_str(&format!("; {} still queued for {}", count(queued.chunks, "chunk"), queued.node));
     }
