@@ -79,6 +79,8 @@ pub struct Client {
     stranger: Arc<Mutex<Option<String>>>,
     /// The addresses of a saved login that is not used, because others were given.
     unused_login: Option<String>,
+    /// Whether both the addresses and the key come from the saved login.
+    uses_saved_login: bool,
     /// See [`Client::with_watchdog`].
     has_watchdog: bool,
     /// See [`Client::limited`].
@@ -137,6 +139,7 @@ impl Client {
             roaming,
             stranger: Arc::default(),
             unused_login: None,
+            uses_saved_login: false,
             has_watchdog: false,
             limiter: None,
             lacked_room: Arc::default(),
@@ -160,10 +163,25 @@ impl Client {
 
     /// A client with the given settings, completed by the saved login.
     fn choose(given: LoginOptions, kept: Option<Login>) -> Result<Self> {
+        let uses_saved_login = given.url.is_none() && given.token.is_none();
         let login = Login::choose(given, kept.clone());
         let unused_login =
             kept.filter(|kept| kept.token.is_some() && login.token.is_none()).map(|kept| kept.url);
-        Ok(Self { unused_login, ..Self::new(&login)? })
+        Ok(Self { unused_login, uses_saved_login, ..Self::new(&login)? })
+    }
+
+    /// A client of the saved login, if the user has since accepted a new certificate from one of this client's machines.
+    pub fn renewed(&self) -> Option<Self> {
+        let cluster = self.login.cluster.as_ref().filter(|_| self.uses_saved_login)?;
+        let saved = Login::load(cluster.file.as_ref()?).ok()??;
+        let saved_cluster = saved.cluster.as_ref()?;
+        let is_known = |address: &String| self.login.certificate_at(address).is_some();
+        let shares_a_machine = is_known(&saved.url) || saved_cluster.addresses.iter().any(is_known);
+        if !shares_a_machine || saved_cluster.certificate == cluster.certificate {
+            return None;
+        }
+        let client = Self::choose(LoginOptions::default(), Some(saved)).ok()?;
+        Some(client.warning_on(self.listener.clone()))
     }
 
     /// The addresses and credentials in use.

@@ -157,13 +157,19 @@ pub async fn run(
     {
         tokio::spawn(log::keep(path));
     }
+    let mut client = client.clone();
     let mut has_started_over = false;
     loop {
-        let Err(error) = Box::pin(attempt(client, output, sync, local, &config)).await else { return Ok(()) };
+        let Err(error) = Box::pin(attempt(&client, output, sync, local, &config)).await else {
+            return Ok(());
+        };
         if let Some(renamed) = error.downcast_ref::<FolderRenamed>() {
             output.warn(&json!({ "type": "problem", "message": renamed.to_string() }), &renamed.to_string());
             config.renamed_from = Settings::load(&home)?.folder;
             config.prefix.clone_from(&renamed.to);
+        } else if error.is::<watch::LoginRenewed>() {
+            output.note(&error.to_string());
+            client = client.renewed().unwrap_or(client);
         } else if State::is_damage(&error) && !sync.dry_run && !has_started_over {
             drop(origin::start_over(&Home::lock(local)?, "is damaged", output)?);
             has_started_over = true;

@@ -102,6 +102,10 @@ sign_in_code=$(api POST signins '{}' | jq '{code}')
 welcome=$(kepler user add cleo --json | jq '{user: "cleo", code, password: "correct horse"}')
 invitation=$(api POST invitations '{}' | jq --raw-output .invitation)
 laptop login "$KEPLER_URL" <<<"$ben"
+mkdir docs
+XDG_CONFIG_HOME=$work/laptop env -u KEPLER_TOKEN -u KEPLER_URL kepler sync --two-way docs kepler:ben --watch >sync.log 2>&1 &
+sync=$!
+eventually test -e docs/a
 all_answer 200
 new_member dora >dora.key
 seed=$(by "$(<dora.key)" api POST second-factor/seed | jq --raw-output .secret)
@@ -151,6 +155,10 @@ by "$(post sessions "$code" | jq --raw-output .token)" kepler user list
 sign_in dora
 ben=$(on 3 sign_in ben | jq --raw-output .token)
 for node in 1 2 3; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
+laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
+echo text >docs/later
+eventually kepler cat ben/later
+kill "$sync"
 ok 'people sign in again, and have their files'
 
 START_PROBE=healthz start 4

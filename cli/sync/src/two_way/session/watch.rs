@@ -44,6 +44,10 @@ const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
 /// After this many retries, which take about a minute, the user is notified of a failure of any kind.
 const LASTING_AFTER: u32 = 6;
 
+#[derive(Debug, thiserror::Error)]
+#[error("continuing with the new login")]
+pub struct LoginRenewed;
+
 /// Runs until the key is refused or the program is stopped.
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
     let mut signals = Signals::new()?;
@@ -79,8 +83,10 @@ impl Watch<'_> {
         let disk = folder.disk();
         let mut session = Session::new(client, &config, &folder, &disk)?;
         let mut notices = Notices::new(&folder.home, &folder.state, self.output);
-        let following =
-            unless_paused(&folder.home, Box::pin(self.follow(&folder, &config, &mut session, &mut notices)));
+        let following = unless_paused(
+            &folder.home,
+            Box::pin(self.follow(client, &folder, &config, &mut session, &mut notices)),
+        );
         match signals.unless_stopped(following).await.and_then(|ended| ended) {
             Ok(Err(error)) => {
                 notices.finish(&error).await;
@@ -92,6 +98,7 @@ impl Watch<'_> {
 
     async fn follow(
         &mut self,
+        client: &Client,
         folder: &Folder,
         config: &Config,
         session: &mut Session<'_>,
@@ -110,6 +117,10 @@ impl Watch<'_> {
                 && let Some(report) = report.take()
             {
                 report.end_quietly();
+            }
+            if ended.is_err() && client.renewed().is_some() {
+                session.stop(&mut self.config.report(self.output)).await?;
+                return Err(LoginRenewed.into());
             }
             let Some(condition) = self.judge(session, ended)? else {
                 session.beside(sleep(Backoff::new(TICK, MAX_ROUND_DELAY).delay(failed_rounds))).await;
