@@ -145,7 +145,7 @@ fn downgrade_refusal(url: String, obstacle: &str) -> anyhow::Error {
 /// A script is only warned, so that it can log in to a cluster that was set up anew.
 async fn confirm_new_certificate(output: &Output) -> Result<()> {
     let text = "the certificate at this address has changed since your last login: unless you are at home and the \
-                cluster was set up anew, this is another server";
+                cluster was set up anew or its keys were reset, this is another server";
     output.warn(&json!({ "type": "warning", "warning": "certificate_changed", "text": text }), text);
     if is_interactive(output.is_json()) {
         require_yes("Send it your password or key?").await?;

@@ -46,7 +46,7 @@ nothing_works() {
     on "$node" answers 401 /v1/signins/redeem --json "$sign_in_code"
     on "$node" answers 401 /v1/sessions --json "$welcome"
   done
-  refuses certificate laptop ls
+  refuses 'keys were reset' laptop ls
   XDG_CONFIG_HOME=$work/new refuses revoked kepler join --user "$invitation"
 }
 is_refused_by() { ! on "$1" by "${keys[1]}" api GET me; }
@@ -156,6 +156,7 @@ sign_in dora
 ben=$(on 3 sign_in ben | jq --raw-output .token)
 for node in 1 2 3; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
 laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
+grep -q 'keys were reset' said
 echo text >docs/later
 eventually kepler cat ben/later
 kill "$sync"

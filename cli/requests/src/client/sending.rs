@@ -189,7 +189,7 @@ impl Client {
         if let Some(stranger) = &*self.stranger.lock() {
             reason = format!(
                 "{stranger} did not show your cluster's certificate, and got no key (if you are at home and the cluster \
-                 was set up anew, run `kepler login` again)"
+                 was set up anew or its keys were reset, run `kepler login` again)"
             );
         }
         let effect = if error.is_connect() { Effect::NotApplied } else { Effect::Unknown };
