@@ -420,7 +420,9 @@ impl From<OperatorError> for Failure {
     fn from(error: OperatorError) -> Self {
         match error {
             OperatorError::NotReady(why) => Self::not_ready(&why),
-            OperatorError::NotAMember(_) => Self::not_found(format!("{error}: GET /v1/cluster lists them")),
+            OperatorError::NotAMember(_) => {
+                Self::not_found(format!("{error}: `kepler cluster members` lists them"))
+            }
             OperatorError::NoSuchDisk(why) => Self::not_found(why),
             OperatorError::Store(cause) => Self::internal(cause),
             OperatorError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),

@@ -119,6 +119,7 @@ crash 4
 ok 'every credential works, and n4 is gone with its disk and its settings'
 
 eventually bash -ec "$(guide 1)"
+refuses 'kepler cluster members' kepler cluster forget typo
 old_token=$api_token
 new_key=$(kepler key generate)
 api_token=$(kepler key generate)
