@@ -32,6 +32,12 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 	await dialog.getByRole('button', { name: 'Create invitation' }).click();
 	const command = await dialog.locator('pre').textContent();
 	await dialog.getByText('only inside your network').waitFor();
+	await dialog.getByText('Use a container instead').click();
+	await dialog.getByLabel('Name of the new machine').fill('node-a');
+	await dialog.getByText('A machine is already named node-a.').waitFor();
+	await dialog.getByLabel('Name of the new machine').fill('Attic');
+	const compose = await dialog.locator('pre', { hasText: 'NODE_ID: "attic"' }).textContent();
+	assert.ok(compose.includes(`INVITATION: "${command.split(' ').at(-1)}"`), compose);
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Done' }).click();
 
