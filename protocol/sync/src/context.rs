@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::entry::Entry;
-use crate::room::FullQuotas;
+use crate::quotas::FullQuotas;
 use crate::trees::Content;
 
 /// What the planner needs to know of the whole folder.

@@ -15,7 +15,7 @@
 //! | `entry`, `reconcile` | the next step of one path, and its bookkeeping; the same for all paths of a round |
 //! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
 //! | `context`, `moves` | what the planner knows of the whole folder; folders that the store moves |
-//! | `successors`, `room` | deletes that wait for a file that cannot be sent; those that make room for it |
+//! | `successors`, `quotas`, `room` | deletes that wait for a file that cannot be sent; those that make room for it |
 //! | `sharing` | shared folders that were removed or replaced on the disk |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
@@ -35,6 +35,7 @@ mod moves;
 mod pace;
 mod plan;
 mod planted;
+mod quotas;
 mod reconcile;
 mod room;
 mod save;
@@ -56,8 +57,8 @@ pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
+pub use self::quotas::{FullQuotas, QuotaRoom, growth};
 pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
-pub use self::room::{FullQuotas, QuotaRoom, growth};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
 pub use self::sharing::unchanged_copies;
