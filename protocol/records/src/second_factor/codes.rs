@@ -95,6 +95,18 @@ pub fn recovery_code(random: [u8; RECOVERY_CHARS]) -> String {
     groups.join("-")
 }
 
+/// Drops spaces, punctuation and invisible marks, and reads letters that look like digits as those.
 fn normalize(typed: &str) -> String {
-    typed.chars().filter(|c| !c.is_whitespace() && *c != '-').map(|c| c.to_ascii_lowercase()).collect()
+    let to_ascii = |character: char| match character.to_ascii_lowercase() {
+        'o' => '0',
+        'i' | 'l' => '1',
+        other => ascii_digit(other).unwrap_or(other),
+    };
+    typed.chars().filter(|character| character.is_alphanumeric()).map(to_ascii).collect()
+}
+
+/// The ASCII form of an Arabic, Persian, Devanagari or full-width digit.
+fn ascii_digit(digit: char) -> Option<char> {
+    let zeros = [0x0660, 0x06f0, 0x0966, 0xff10];
+    zeros.into_iter().find_map(|zero| char::from_digit(u32::from(digit).checked_sub(zero)?, 10))
 }

@@ -91,3 +91,14 @@ fn the_record_keeps_its_encoding() {
     let encoded = minicbor::to_vec(SecondFactorRecord(Some(factor))).unwrap();
     assert_eq!(hex::encode(encoded), "a100a80041070101028003800418640500060007818209f5");
 }
+
+#[test]
+fn codes_are_read_as_people_type_and_paste_them() {
+    for typed in ["０８１８０４", "٠٨١٨٠٤", "\u{200e}081 804."] {
+        assert_eq!(SEED.evidence(typed, UnixMillis(37_037_036 * 30_000)), CurrentStep(37_037_036), "{typed}");
+    }
+    assert_eq!(
+        RecoveryHash::of("OlIA–bcde–fghj–kmnp.").unwrap(),
+        RecoveryHash::of("011a-bcde-fghj-kmnp").unwrap()
+    );
+}
