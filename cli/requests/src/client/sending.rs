@@ -159,7 +159,10 @@ impl Client {
                     "{}: your saved login was temporary, because one of the two machines was off; run `kepler login` again",
                     problem.detail
                 ),
-                None => format!("{}: set --token or KEPLER_TOKEN, or use `kepler login`", problem.detail),
+                None => format!(
+                    "{}: set --token or KEPLER_TOKEN, or use `kepler login [--user NAME]`",
+                    problem.detail
+                ),
             };
         }
         Failure::Problem(Box::new(problem))
