@@ -26,6 +26,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod action;
 mod answer;
 mod context;
 mod entry;
@@ -49,6 +50,7 @@ mod trees;
 #[cfg(test)]
 mod tests;
 
+pub use self::action::{Action, Pause, Phase, Question};
 pub use self::answer::apply_answer;
 pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
@@ -56,7 +58,7 @@ pub use self::folders::lineage;
 pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
-pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
+pub use self::plan::{DELETION_WINDOW, Plan, is_git_object, plan, vanished};
 pub use self::quotas::{FullQuotas, QuotaRoom, growth};
 pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
 pub use self::save::Save;

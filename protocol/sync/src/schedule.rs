@@ -12,8 +12,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::action::{Action, Phase};
 use crate::entry::{Entry, Step};
-use crate::plan::{Action, Phase};
 use crate::planted::Bug;
 use crate::task::Task;
 use crate::trees::Content;

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::action::{Action, Pause, Question};
 use crate::context::Folder;
 use crate::entry::{Entry, Step};
 use crate::folders::{Side, above, find, lineage, renames_by_id, within};
 use crate::moves::Moves;
-use crate::plan::{Action, Pause, Question};
 use crate::planted::Bug;
 
 /// The entries that the question about shared folders concerns, by their indexes.

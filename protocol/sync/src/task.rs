@@ -2,9 +2,10 @@
 
 use kepler_types::time::UnixMillis;
 
+use crate::action::{Action, Phase};
 use crate::entry::{Entry, MovedBase, Outcome, Step};
 use crate::folders::{find, within};
-use crate::plan::{Action, DELETION_WINDOW, Phase};
+use crate::plan::DELETION_WINDOW;
 use crate::planted::Bug;
 
 /// The entries that a client stores.
