@@ -7,7 +7,6 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::chunk::{Chunk, Codec, MAX_CHUNK_BYTES};
-use crate::sliced;
 
 /// Pieces below this are gathered in one buffer, so that a client that sends single bytes does not
 /// make the chunker hold a million handles.
@@ -109,11 +108,6 @@ impl Leaf {
     /// Whether it is the one leaf of the empty file.
     pub const fn is_empty(&self) -> bool {
         self.len == 0
-    }
-
-    /// The bytes in one buffer. They are copied unless they arrived in one piece.
-    pub fn into_bytes(self) -> Bytes {
-        sliced::join(&self.pieces)
     }
 
     pub(crate) fn into_pieces(self) -> Vec<Bytes> {

@@ -162,6 +162,13 @@ pub fn join(slices: &[Bytes]) -> Bytes {
     }
 }
 
+impl Leaf {
+    /// The bytes in one buffer. They are copied unless they arrived in one piece.
+    pub fn into_bytes(self) -> Bytes {
+        join(&self.into_pieces())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
