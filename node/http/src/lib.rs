@@ -29,6 +29,7 @@ pub mod body;
 mod changes;
 mod chunks;
 mod cluster;
+mod code_refusals;
 mod conditions;
 pub mod error;
 pub mod files;

@@ -5,9 +5,6 @@ use kepler_api::endpoint::{
     CreateSecondFactorSeed, CreateSecondFactorSession, DisableSecondFactor, EnableSecondFactor,
     ListSecondFactors, RemoveSecondFactor,
 };
-use kepler_records::second_factor::CodeRefusal;
-use kepler_service::SecondFactorError;
-use warp::http::{StatusCode, header};
 
 use crate::Call;
 use crate::error::Failure;
@@ -47,26 +44,4 @@ pub(crate) async fn disable(
 
 pub(crate) async fn remove(call: Call, params: RemoveSecondFactor) -> Result<(), Failure> {
     Ok(call.services.remove_second_factor(&params.name).await?)
-}
-
-/// The response to `error`. `refuse` gives a missing or wrong code its status.
-pub(crate) fn failure(error: &SecondFactorError, refuse: fn(&str) -> Failure) -> Failure {
-    let detail = error.to_string();
-    match error {
-        SecondFactorError::CodeRequired => refuse(&detail).of_kind(api::CODE_REQUIRED),
-        SecondFactorError::Refused(CodeRefusal::Wrong) => refuse(&detail).of_kind("wrong-code"),
-        SecondFactorError::Refused(CodeRefusal::Used) => refuse(&detail).of_kind("code-used"),
-        SecondFactorError::Refused(CodeRefusal::ClockOff(_)) => refuse(&detail).of_kind("clock-off"),
-        SecondFactorError::Refused(CodeRefusal::Wait(wait)) => {
-            let seconds = wait.as_millis().div_ceil(1000).to_string();
-            Failure::new(StatusCode::TOO_MANY_REQUESTS, "too-many-codes", detail)
-                .with_header(header::RETRY_AFTER, &seconds)
-        }
-        SecondFactorError::RecoveryNeedsMajority => {
-            Failure::new(StatusCode::SERVICE_UNAVAILABLE, "recovery-needs-majority", detail)
-        }
-        SecondFactorError::Lost => Failure::new(StatusCode::CONFLICT, "second-factor-lost", detail),
-        SecondFactorError::AlreadyOn => Failure::new(StatusCode::CONFLICT, "second-factor-on", detail),
-        SecondFactorError::MalformedSeed => Failure::bad_parameter(detail),
-    }
 }

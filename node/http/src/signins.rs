@@ -8,7 +8,7 @@ use warp::http::header;
 use crate::access::{key, unauthorized};
 use crate::error::Failure;
 use crate::keys::{check_lifetime, key_maker};
-use crate::{Call, second_factors};
+use crate::{Call, code_refusals};
 
 pub(crate) async fn create(
     call: Call,
@@ -76,7 +76,7 @@ impl From<PasswordError> for Failure {
             }
             PasswordError::Length => Self::bad_parameter(error.to_string()).because("password-length"),
             PasswordError::Busy => Self::too_many(error.to_string()),
-            PasswordError::SecondFactor(error) => second_factors::failure(&error, unauthorized),
+            PasswordError::SecondFactor(error) => code_refusals::failure(&error, unauthorized),
             PasswordError::Write(error) => error.into(),
             PasswordError::Read(error) => error.into(),
         }

@@ -10,7 +10,7 @@ use kepler_types::access::KeyId;
 
 use crate::error::Failure;
 use crate::guard::Arrival;
-use crate::{Call, second_factors};
+use crate::{Call, code_refusals};
 
 pub(crate) async fn list(call: Call, _: ListUsers) -> Result<api::Users, Failure> {
     Ok(call.services.users().await?)
@@ -82,7 +82,7 @@ pub(crate) fn refuse_password(error: PasswordError) -> Failure {
     match error {
         // 401 would say that the device is signed out.
         PasswordError::Wrong => Failure::forbidden("the current password is wrong").of_kind("wrong-password"),
-        PasswordError::SecondFactor(error) => second_factors::failure(&error, |why| Failure::forbidden(why)),
+        PasswordError::SecondFactor(error) => code_refusals::failure(&error, |why| Failure::forbidden(why)),
         other => other.into(),
     }
 }
