@@ -20,16 +20,15 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization as _;
 
-pub use self::copies::{RuleCopy, renamed_patterns};
+pub use self::copies::RuleCopy;
 use crate::flags::RuleArg;
 use crate::ignore_files::{FormerName, IgnoreFiles, is_metadata};
+use crate::patterns::{WILDCARDS, glob_of};
 
 const MAX_RULES: usize = 10_000;
 
 /// The largest file of patterns, in bytes.
 const MAX_FILE: u64 = 1 << 20;
-
-const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// Decides which paths are left out.
 #[derive(Clone, Debug, Default)]
@@ -192,22 +191,9 @@ impl Filter {
 
 impl Rule {
     fn parse(text: &str, include: bool) -> Result<Self, String> {
-        let path = text.strip_suffix('/').unwrap_or(text);
-        let anchored = path.strip_prefix("./").or_else(|| path.strip_prefix('/'));
-        let pattern = anchored.unwrap_or(path);
-        if pattern.split('/').any(|segment| matches!(segment, "." | "..")) {
-            return Err("a path with . or .. in it never matches".to_owned());
-        }
-        // A backslash is an escape only in a pattern that has wildcards.
-        let pattern =
-            if pattern.contains(WILDCARDS) { pattern.to_owned() } else { pattern.replace('\\', r"\\") };
-        let glob = match anchored {
-            Some(_) => pattern.parse()?,
-            None => Glob::at_any_depth(pattern.strip_prefix("**/").unwrap_or(&pattern))?,
-        };
         Ok(Self {
-            glob,
-            folders_only: path.len() < text.len(),
+            glob: glob_of(text)?,
+            folders_only: text.ends_with('/'),
             source: Pattern { pattern: text.to_owned(), include },
         })
     }

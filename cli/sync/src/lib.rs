@@ -14,6 +14,7 @@ pub mod ignore_files;
 mod local;
 mod merge;
 mod pairing;
+mod patterns;
 mod pull;
 mod push;
 mod remote;

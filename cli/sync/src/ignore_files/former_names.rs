@@ -7,7 +7,7 @@ use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
 use super::{IgnoreFiles, NAME};
-use crate::exclude::renamed_patterns;
+use crate::patterns::renamed_patterns;
 
 /// The most former names of one sync.
 pub const MAX_FORMER_NAMES: usize = 1_000;
