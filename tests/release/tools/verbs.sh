@@ -24,7 +24,7 @@ grep -qx 'cargo build --profile release --locked --bins' <<<"$build" || fail "ma
 ok "make run is a quick build and kepler dev"
 
 test=$(make --no-print-directory --dry-run test)
-[ "$test" = $'tests/tools/install runner\ntests/all test' ] || fail "make test does: $test"
+[ "$test" = $'tests/tools/install runner\ntests/tools/run test' ] || fail "make test does: $test"
 ok "make test installs only the runner"
 
 folder=$(mktemp -d)
