@@ -21,7 +21,8 @@ jobs:
     # The tests use Debian's packages, and need root for namespaces, loop devices and FUSE.
     container:
       image: buildpack-deps:bookworm
-      options: --privileged --init --volume /dev:/dev
+      # The container's own /tmp is an overlay, which cannot hold the overlays of the packaging tests.
+      options: --privileged --init --volume /dev:/dev --volume /tmp:/tmp
     env:
       # The checkout belongs to the runner's user.
       GIT_CONFIG_COUNT: 1
