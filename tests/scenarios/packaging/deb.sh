@@ -69,7 +69,7 @@ create_host() {
 # Symbols are two fifths of a debug build, and every step below copies or hashes the programs.
 mkdir "$work/stripped"
 for program in kepler kepler-node; do strip -o "$work/stripped/$program" "$built/$program"; done
-package "$work/stripped"
+IMAGE=registry.invalid/Family/KeplerFS package "$work/stripped"
 mkdir "$work/unpacked"
 dpkg-deb --extract "$work"/dist/*.deb "$work/unpacked"
 tar --extract --file "$work"/dist/*.tar.gz --directory "$work/unpacked"
@@ -79,6 +79,9 @@ for prefix in "$work"/unpacked/{usr,keplerfs-*}; do
   zgrep -q durability "$prefix/share/man/man1/kepler-put.1.gz"
   bash -c ". '$prefix/share/bash-completion/completions/kepler' && complete -p kepler" >/dev/null
   check_links "$prefix/share/doc/keplerfs/docs"
+  for file in "$prefix"/share/doc/keplerfs/examples/compose*.yaml; do
+    grep -q ' image: registry.invalid/family/keplerfs:[0-9]' "$file" || fail "$file names no image"
+  done
 done
 rm -r "$work/unpacked"
 ok "the package and the tarball have the programs, manual pages, completions and the manual"
