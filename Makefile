@@ -54,7 +54,7 @@ zip: ## Leave only the zip with kepler.exe in dist/; on a Mac, CLIENT=aarch64-ap
 release: ## Run the release check, and leave packages with checksums in dist/release; STEPS='a b' for some steps
 	packaging/release $(STEPS)
 
-tools: ## Install the compilers for arm64 and Windows, as root on Debian or Ubuntu
+tools: ## Install the compilers and emulators for arm64 and Windows, as root on Debian or Ubuntu
 	tests/tools/install cross
 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds

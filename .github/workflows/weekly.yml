@@ -28,6 +28,8 @@ jobs:
       matrix:
         step: [extras, full]
         shard: [1/4, 2/4, 3/4, 4/4]
+        include:
+          - step: programs ports
     steps:
       - uses: actions/checkout@v5
         with:
@@ -42,6 +44,10 @@ jobs:
           node-version: 22
       - uses: mamba-org/setup-micromamba@v3
       - uses: Swatinem/rust-cache@v2
-      - run: make release STEPS=${{ matrix.step }}
+      # Cargo refuses to install from a repository of another user.
+      - run: chown -R root:root .
+      - run: make tools
+        if: contains(matrix.step, 'ports')
+      - run: make release STEPS='${{ matrix.step }}'
         env:
           SHARD: ${{ matrix.shard }}
