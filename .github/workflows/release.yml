@@ -8,6 +8,10 @@ on:
 permissions:
   contents: read
 
+env:
+  IMAGE: ghcr.io/${{ github.repository }}
+  DOWNLOADS: ${{ github.server_url }}/${{ github.repository }}/releases/tag/${{ github.ref_name }}
+
 jobs:
   tests:
     uses: ./.github/workflows/tests.yml
@@ -70,8 +74,6 @@ jobs:
     permissions:
       contents: write
       packages: write
-    env:
-      IMAGE: ghcr.io/${{ github.repository }}
     steps:
       - uses: actions/checkout@v5
         with:
