@@ -60,6 +60,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - run: make client
       - run: make zip CLIENT=aarch64-apple-darwin DIST=dist/release
       - uses: actions/upload-artifact@v6
         with:

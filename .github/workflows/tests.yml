@@ -46,22 +46,6 @@ jobs:
         env:
           SHARD: ${{ matrix.shard }}
 
-  client:
-    runs-on: ${{ matrix.system }}
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        system: [windows-latest, macos-latest]
-    steps:
-      - uses: actions/checkout@v5
-      - uses: dtolnay/rust-toolchain@1.95.0
-      - uses: Swatinem/rust-cache@v2
-      - run: make client
-        shell: bash
-        env:
-          AWS_LC_SYS_PREBUILT_NASM: 1
-
   deny:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
