@@ -19,13 +19,15 @@ jobs:
   packages:
     needs: tests
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
     # The programs need the builder's C library or a newer one. Trying the package takes namespaces and mounts.
     container:
       image: buildpack-deps:bookworm
       options: --privileged --init
     env:
       TAG: ${{ github.ref_name }}
+    outputs:
+      upload: ${{ steps.upload.outcome }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -41,8 +43,17 @@ jobs:
         with:
           node-version: 22
       - run: make tools
-      - run: make release STEPS='source programs packages installs ports'
-      - uses: actions/upload-artifact@v6
+      - id: amd64
+        run: make release STEPS='source programs packages installs'
+      # A port that fails or hangs fails this job, but the other packages are still published.
+      - run: make release STEPS=arm64
+        timeout-minutes: 120
+      - run: make release STEPS=windows
+        if: ${{ !cancelled() && steps.amd64.outcome == 'success' }}
+        timeout-minutes: 90
+      - id: upload
+        uses: actions/upload-artifact@v6
+        if: ${{ !cancelled() && steps.amd64.outcome == 'success' }}
         with:
           name: packages
           path: dist/release
@@ -70,8 +81,9 @@ jobs:
 
   publish:
     needs: [packages, macos]
+    if: ${{ !cancelled() && needs.packages.outputs.upload == 'success' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 90
     permissions:
       contents: write
       packages: write
@@ -84,12 +96,11 @@ jobs:
           path: dist/release
           merge-multiple: true
       - uses: docker/setup-qemu-action@v4
-      - run: make release STEPS='checksums image'
       - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: make release STEPS=publish
+      - run: make release STEPS='checksums image publish'
         env:
           GH_TOKEN: ${{ github.token }}
