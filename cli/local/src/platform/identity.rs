@@ -21,13 +21,18 @@ pub fn machine_id() -> String {
 /// # Errors
 /// The file cannot be found.
 pub fn file_mark(path: &Path) -> io::Result<Option<String>> {
-    let created = path.metadata()?.created().ok();
+    let created = if is_wine() { None } else { path.metadata()?.created().ok() };
     let created = created.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
     let number = lasting_number(path)?;
     if number.is_none() && created.is_none() {
         return Ok(None);
     }
     Ok(Some(format!("{} {}", number.unwrap_or(0), created.unwrap_or_default().as_micros())))
+}
+
+/// Wine reports a file's last write as its creation. It sets this variable in every process.
+fn is_wine() -> bool {
+    cfg!(windows) && std::env::var_os("WINECONFIGDIR").is_some()
 }
 
 fn platform_uuid() -> Option<String> {
