@@ -15,6 +15,7 @@ pub mod chance;
 pub mod clock_heap;
 pub mod conformance;
 pub mod effort;
+#[cfg(unix)]
 pub mod fuzz;
 pub mod memory;
 pub mod network;
