@@ -19,7 +19,7 @@ at() { XDG_CONFIG_HOME=$work/v$1/.config kepler "${@:2}"; }
 notes_new_cluster() { grep -F 'nas still has NEW_CLUSTER' <(at 2 health); }
 
 refuses 'mount its volume' attempt 1 NODE_ID=nas NEW_CLUSTER=no
-refuses 'set NODE_ID' attempt 1 NEW_CLUSTER=yes
+for value in yes True on 1; do refuses 'set NODE_ID' attempt 1 "NEW_CLUSTER=$value"; done
 refuses 'combined with SEEDS' attempt 1 NODE_ID=nas NEW_CLUSTER=yes SEEDS=127.0.0.1:4002
 refuses 'malformed' attempt 1 NODE_ID=nas NEW_CLUSTER=yes INVITATION=hello
 [ -z "$(ls -A v1)" ] || fail 'a refused start has left files'

@@ -47,7 +47,8 @@ pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
 
 /// Some readers of YAML turn a bare `yes` into `true`.
 fn wants_new_cluster() -> bool {
-    variable("NEW_CLUSTER").is_some_and(|value| matches!(value.to_ascii_lowercase().as_str(), "yes" | "true"))
+    let value = variable("NEW_CLUSTER").unwrap_or_default().to_ascii_lowercase();
+    matches!(value.as_str(), "yes" | "true" | "on" | "1")
 }
 
 /// Returns the volume's settings, or `None` for a node that the environment alone describes.
