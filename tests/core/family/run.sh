@@ -20,6 +20,7 @@ notes_new_cluster() { grep -F 'nas still has NEW_CLUSTER' <(at 2 health); }
 
 refuses 'mount its volume' attempt 1 NODE_ID=nas NEW_CLUSTER=no
 for value in yes True on 1; do refuses 'set NODE_ID' attempt 1 "NEW_CLUSTER=$value"; done
+refuses 'INVITATION_FILE has no effect' attempt 1 NODE_ID=nas INVITATION_FILE=password
 refuses 'combined with SEEDS' attempt 1 NODE_ID=nas NEW_CLUSTER=yes SEEDS=127.0.0.1:4002
 refuses 'malformed' attempt 1 NODE_ID=nas NEW_CLUSTER=yes INVITATION=hello
 [ -z "$(ls -A v1)" ] || fail 'a refused start has left files'

@@ -24,6 +24,9 @@ use super::{join_request, random, rejoin, take_welcome};
 
 /// Returns only if the node cannot be started.
 pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
+    if variable("INVITATION_FILE").is_some() {
+        output.note("INVITATION_FILE has no effect: set INVITATION to the invitation itself");
+    }
     let saved = match Volume::from_environment()? {
         Some(volume) => prepare(output, &volume).map_err(|error| explain_denied(error, &volume))?,
         None if variable("INVITATION").is_some() || wants_new_cluster() => {
