@@ -24,7 +24,7 @@ case $call in
     ;;
 esac
 SH
-for program in bin/{docker,dpkg,gh,make,rustc,tar,uname} tests/release/ports/{arm64-{package,repair,units},windows} dist/installed/bin/kepler; do
+for program in bin/{cargo,docker,dpkg,gh,make,rustc,tar,uname} tests/release/ports/{arm64-{package,repair,units},windows} dist/installed/bin/kepler; do
   install -D stub "$program"
 done
 mkdir dist/release
