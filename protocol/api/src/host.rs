@@ -98,7 +98,7 @@ pub enum HostFindingKind {
 pub struct Space {
     /// Stored now.
     pub used: u64,
-    /// Can still be stored with all replicas on the members that are up.
+    /// Can still be stored with all replicas, also once absent members return.
     pub free: u64,
 }
 

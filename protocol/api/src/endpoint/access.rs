@@ -95,7 +95,7 @@ endpoint! {
 endpoint! {
     /// Revokes a key or a share link.
     ///
-    /// This aborts its running uploads, but not its downloads or folder operations.
+    /// This aborts its running uploads and downloads, but not its folder operations.
     pub struct RevokeKey {
         /// The key's id.
         pub id: KeyId,
