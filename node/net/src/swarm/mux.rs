@@ -50,6 +50,16 @@ const WINDOW_GROWTH_BYTES: u32 = 16 << 20;
 /// The most bytes that wait for a full socket without a turn: the rest of one frame, and control frames.
 const MAX_UNSENT_BYTES: usize = 2 * MAX_FRAME_BYTES as usize;
 
+tokio::task_local! {
+    /// libp2p wraps a [`Stream`] in types that pass on only reads and writes, so its reader cannot tell it this directly.
+    static EXPECTED_BYTES: u32;
+}
+
+/// Gives the stream that `reading` waits for a window of `bytes` at once. By doubling, 2 MiB take three more round trips.
+pub fn expecting<F: Future>(bytes: u32, reading: F) -> impl Future<Output = F::Output> {
+    EXPECTED_BYTES.scope(bytes, reading)
+}
+
 /// Which end of a connection this is, by the id of the first stream that it opens.
 #[derive(Clone, Copy, Debug)]
 pub enum Role {
@@ -109,7 +119,11 @@ impl AsyncRead for Stream {
         context: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        self.session.lock().poll_read(self.id, context.waker(), buffer).map(Ok)
+        let mut session = self.session.lock();
+        if let Ok(bytes) = EXPECTED_BYTES.try_with(|bytes| *bytes) {
+            session.widen_window(self.id, bytes);
+        }
+        session.poll_read(self.id, context.waker(), buffer).map(Ok)
     }
 }
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use kepler_chunks::throttle::Pace;
-use kepler_types::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES, SMALL_BYTES};
+use kepler_types::chunk::{Chunk, ChunkId, Codec, Corrupt, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
 use kepler_types::sliced::{ArrivingChunk, SlicedChunk};
@@ -44,7 +44,7 @@ use super::codec::{
 };
 use super::limits::{BufferPool, Counters, Limits, PIECE_BYTES, Server};
 use super::links::{Flow, Link};
-use super::{ChunkSink, PeerError, Refusal};
+use super::{ChunkSink, PeerError, Refusal, mux};
 
 /// The most references that one push carries; more go in further offers.
 pub const MAX_DOTS: usize = 4096;
@@ -149,9 +149,7 @@ pub(super) async fn fetch(
     pace: Option<Pace>,
     hop: &Hop<'_>,
 ) -> Result<Chunk, PeerError> {
-    match ask(&mut io, Request::Fetch(Fetch { id, background: pace.is_some(), part: None }), hop.limits)
-        .await?
-    {
+    match ask_for_bytes(&mut io, Fetch { id, background: pace.is_some(), part: None }, hop).await? {
         Reply::Found(size) => read_verified(io, id, size, pace, hop).await,
         other => Err(other.into_error()),
     }
@@ -164,12 +162,11 @@ pub(super) async fn fetch_shard(
     pool: &BufferPool,
     hop: &Hop<'_>,
 ) -> Result<SlicedChunk, PeerError> {
-    let size =
-        match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: None }), hop.limits).await? {
-            Reply::Found(size) if size <= MAX_CHUNK_BYTES as u64 => size,
-            Reply::Found(_) => return Err(PeerError::Corrupt),
-            other => return Err(other.into_error()),
-        };
+    let size = match ask_for_bytes(&mut io, Fetch { id, background: false, part: None }, hop).await? {
+        Reply::Found(size) if size <= MAX_CHUNK_BYTES as u64 => size,
+        Reply::Found(_) => return Err(PeerError::Corrupt),
+        other => return Err(other.into_error()),
+    };
     let mut shard = ArrivingChunk::new(id, size);
     read_pieces(&mut io, size as usize, pool, hop, |piece| shard.push(piece)).await?;
     shard.finish().map_err(refuse_corrupt)
@@ -183,7 +180,7 @@ pub(super) async fn fetch_part(
     pool: &BufferPool,
     hop: &Hop<'_>,
 ) -> Result<Vec<Bytes>, PeerError> {
-    match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: Some(part) }), hop.limits).await? {
+    match ask_for_bytes(&mut io, Fetch { id, background: false, part: Some(part) }, hop).await? {
         Reply::Part if part.range().is_some() => {
             let mut pieces = Vec::new();
             read_pieces(&mut io, part.take as usize, pool, hop, |piece| pieces.push(piece)).await?;
@@ -245,6 +242,21 @@ async fn read_verified(
 fn refuse_corrupt(corrupt: Corrupt) -> PeerError {
     debug!(error = %corrupt, "a peer sent bytes that do not match the requested chunk");
     PeerError::Corrupt
+}
+
+/// Asks for a chunk or a part of it. For a client, a peer in another home may then send all of it without waiting for credit.
+async fn ask_for_bytes(
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    fetch: Fetch,
+    hop: &Hop<'_>,
+) -> Result<Reply, StreamError> {
+    let bytes = match fetch.part {
+        _ if fetch.background || !hop.link.measured().is_distant() => 0,
+        Some(part) => part.take.min(MAX_CHUNK_BYTES as u64) as usize,
+        None if fetch.id.codec() == Codec::Raw => RESERVED_BYTES,
+        None => 0,
+    };
+    mux::expecting((bytes + MAX_REPLY_BYTES) as u32, ask(io, Request::Fetch(fetch), hop.limits)).await
 }
 
 /// Asks, and waits for the first answer.

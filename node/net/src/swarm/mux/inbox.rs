@@ -59,12 +59,13 @@ pub struct ReceiveWindow {
     credit: u32,
     /// Bytes that were read since the last update.
     consumed: u32,
-    updated: Instant,
+    /// When it was last updated; `None` after [`ReceiveWindow::widen`], whose size needs no doubling.
+    updated: Option<Instant>,
 }
 
 impl ReceiveWindow {
     pub const fn new(now: Instant) -> Self {
-        Self { size: INITIAL_WINDOW, credit: INITIAL_WINDOW, consumed: 0, updated: now }
+        Self { size: INITIAL_WINDOW, credit: INITIAL_WINDOW, consumed: 0, updated: Some(now) }
     }
 
     /// By how much it has grown.
@@ -88,14 +89,30 @@ impl ReceiveWindow {
     /// The credit that the peer gets now. If the round trip has limited the stream, the window doubles, as far as the
     /// connection has `spare` bytes for that.
     pub fn update(&mut self, now: Instant, round_trip: Duration, spare: &mut u32) -> u32 {
-        let is_limiting = now.duration_since(self.updated) < 2 * round_trip;
+        let is_limiting = self.updated.is_some_and(|updated| now.duration_since(updated) < 2 * round_trip);
         let growth = if is_limiting { self.size.min(*spare) } else { 0 };
         *spare -= growth;
         self.size += growth;
-        self.updated = now;
+        self.updated = Some(now);
         let granted = std::mem::take(&mut self.consumed) + growth;
         self.credit += granted;
         granted
+    }
+
+    /// Grows a new window to `wanted` bytes at once, and returns the credit that the peer gets for it.
+    /// It takes at most half of the connection's `spare` bytes, so that other streams can still grow.
+    pub fn widen(&mut self, wanted: u32, spare: &mut u32) -> u32 {
+        if self.growth() > 0 || wanted <= self.size {
+            return 0;
+        }
+        let growth = (wanted - self.size).min(*spare / 2);
+        *spare -= growth;
+        self.size += growth;
+        self.credit += growth;
+        if self.size == wanted {
+            self.updated = None;
+        }
+        growth
     }
 }
 

@@ -263,6 +263,56 @@ fn a_dropped_stream_still_sends_what_it_has_accepted_and_is_then_forgotten() {
     drop((0..MAX_STREAMS).map(|_| open(&connection)).collect::<Vec<_>>());
 }
 
+/// Sends a request on a new stream, and begins to wait for an answer of so many bytes.
+fn request(connection: &Multiplexer, bytes: u32) -> Stream {
+    let mut stream = open(connection);
+    stream.write_all(b"fetch").now_or_never().unwrap().unwrap();
+    for _ in 0..2 {
+        assert!(expecting(bytes, stream.read(&mut [0])).now_or_never().is_none());
+    }
+    stream
+}
+
+#[test]
+fn expected_bytes_are_granted_with_the_request_within_the_budget() {
+    let (ours, mut theirs) = pipe(FRAME);
+    let connection = Multiplexer::new(ours, Role::Dialer);
+    let mut grants = || -> Vec<u32> {
+        let frames = frames_from(&connection, &mut theirs).into_iter();
+        frames.filter(|header| header.kind == Kind::WindowUpdate).map(|header| header.value).collect()
+    };
+    let _small = request(&connection, INITIAL_WINDOW);
+    assert!(grants().is_empty());
+    // The second round has the budget that the dropped streams of the first gave back.
+    for _ in 0..2 {
+        let _large: Vec<Stream> = (0..40).map(|_| request(&connection, INITIAL_WINDOW + (4 << 20))).collect();
+        let granted = grants();
+        assert_eq!(granted[..5], [4, 4, 4, 2, 1].map(|mib: u32| mib << 20));
+        assert!(granted.iter().sum::<u32>() <= WINDOW_GROWTH_BYTES);
+    }
+}
+
+#[tokio::test]
+async fn both_implementations_send_the_expected_bytes_before_any_is_read() {
+    let sent = vec![7; 8 * FRAME];
+    // Through the narrow pipe, the grant overtakes the request and opens the stream.
+    for (is_library, capacity) in [(false, FRAME), (true, FRAME), (false, 500), (true, 500)] {
+        let (ours, theirs) = pipe(capacity);
+        let connection = Multiplexer::new(ours, Role::Dialer);
+        let mut other = open(&connection);
+        other.write_all(&[1; 1_000]).await.unwrap();
+        let mut stream = request(&connection, sent.len() as u32);
+        tokio::spawn(poll_fn(move |cx| connection.poll_failure(cx)));
+        let (_, mut inbound) = start(theirs, Role::Listener, is_library, 0).await;
+        let _other = inbound.recv().await.unwrap();
+        let mut answer = inbound.recv().await.unwrap();
+        tokio::time::timeout(HANG, answer.write_all(&sent)).await.expect("it has the credit").unwrap();
+        let mut received = vec![0; sent.len()];
+        stream.read_exact(&mut received).await.unwrap();
+        assert!(received == sent);
+    }
+}
+
 /// Earlier releases open no further stream while 256 are not acknowledged.
 #[test]
 fn the_first_frame_acknowledges_a_stream_of_the_peer() {

@@ -59,6 +59,15 @@ impl Session {
         Poll::Ready(read)
     }
 
+    /// Lets the peer send `wanted` bytes on a stream without waiting for credit, as far as the budget allows.
+    pub fn widen_window(&mut self, id: u32, wanted: u32) {
+        let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.may_receive) else { return };
+        let value = stream.window.widen(wanted, &mut self.spare_window);
+        if value > 0 {
+            self.attempt(|session| session.grant(id, value));
+        }
+    }
+
     /// Receives frames until the socket has no more, or other tasks have their turn.
     pub(super) fn receive(&mut self) -> io::Result<()> {
         if self.round_trip.ping.is_none() {
@@ -163,15 +172,18 @@ impl Session {
         let now = Instant::now();
         let round_trip = self.round_trip.shortest.map_or(Duration::ZERO, |it| it.max(LEAST_ROUND_TRIP));
         let mut spare = self.spare_window;
-        let stream = self.stream(id);
-        let value = stream.window.update(now, round_trip, &mut spare);
-        let flags = std::mem::take(&mut stream.greeting);
+        let value = self.stream(id).window.update(now, round_trip, &mut spare);
         self.spare_window = spare;
-        self.send_control(Header { kind: Kind::WindowUpdate, flags, stream: id, value })?;
+        self.grant(id, value)?;
         if self.round_trip.ping.is_some_and(|(_, sent)| now.duration_since(sent) >= PING_EVERY) {
             self.ping(now)?;
         }
         Ok(())
+    }
+
+    fn grant(&mut self, id: u32, value: u32) -> io::Result<()> {
+        let flags = std::mem::take(&mut self.stream(id).greeting);
+        self.send_control(Header { kind: Kind::WindowUpdate, flags, stream: id, value })
     }
 
     fn ping(&mut self, now: Instant) -> io::Result<()> {
