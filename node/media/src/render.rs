@@ -4,12 +4,9 @@
 
 use std::io::Cursor;
 
-use image::codecs::jpeg::JpegEncoder;
 use image::metadata::Orientation;
-use image::{
-    DynamicImage, ExtendedColorType, ImageDecoder as _, ImageEncoder as _, ImageError, ImageFormat,
-    ImageReader, Limits,
-};
+use image::{DynamicImage, ImageDecoder as _, ImageError, ImageFormat, ImageReader, Limits};
+use jpeg_encoder::{ColorType, Encoder, SamplingFactor};
 
 use crate::{DecodedImage, Format, NoThumbnail, RenderResult, ThumbnailSize, colour, jpeg};
 
@@ -23,7 +20,7 @@ const QUALITY: u8 = 78;
 /// The thumbnail of an image. `reserve` is given the memory that this needs, and its result is held meanwhile.
 pub fn render<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> RenderResult {
     let (decoded, _reserved) = decode(source, size, reserve)?;
-    Ok(encode(decoded, size)?)
+    encode(decoded, size)
 }
 
 /// The same for an image that a program has already turned, and whose EXIF data it may have copied.
@@ -33,7 +30,7 @@ pub fn render_upright<T>(
     reserve: impl FnOnce(usize) -> T,
 ) -> RenderResult {
     let (decoded, _reserved) = decode(source, size, reserve)?;
-    Ok(encode(DecodedImage { orientation: None, ..decoded }, size)?)
+    encode(DecodedImage { orientation: None, ..decoded }, size)
 }
 
 fn decode<T>(
@@ -85,7 +82,7 @@ fn decode_whole(
 pub(crate) fn encode(
     DecodedImage { mut image, orientation, profile }: DecodedImage,
     size: ThumbnailSize,
-) -> Result<Vec<u8>, ImageError> {
+) -> RenderResult {
     colour::put_on_white(&mut image);
     if image.width().max(image.height()) > size.most() {
         image = image.thumbnail(size.most(), size.most());
@@ -95,11 +92,15 @@ pub(crate) fn encode(
     let mut image = DynamicImage::from(image);
     image.apply_orientation(orientation.unwrap_or(Orientation::NoTransforms));
     let mut jpeg = Vec::new();
-    let mut encoder = JpegEncoder::new_with_quality(&mut jpeg, QUALITY);
+    let mut encoder = Encoder::new(&mut jpeg, QUALITY);
+    // Colour at half the resolution would blur the text of screenshots.
+    encoder.set_sampling_factor(SamplingFactor::R_4_4_4);
     if let Some(profile) = profile {
-        encoder.set_icc_profile(profile).map_err(ImageError::Unsupported)?;
+        encoder.add_icc_profile(&profile).map_err(|_| NoThumbnail::Unsupported)?;
     }
-    encoder.write_image(image.as_bytes(), image.width(), image.height(), ExtendedColorType::Rgb8)?;
+    let width = image.width() as u16;
+    let height = image.height() as u16;
+    encoder.encode(image.as_bytes(), width, height, ColorType::Rgb).map_err(|_| NoThumbnail::Damaged)?;
     Ok(jpeg)
 }
 
