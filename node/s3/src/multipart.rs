@@ -1,7 +1,7 @@
 //! Multipart uploads up to their completion. Any node takes any part.
 
 use kepler_api::NewUpload;
-use kepler_service::{ContentPiece, Source, Upload, UploadId, UploadPart, WriteError, is_part};
+use kepler_service::{ContentPiece, Source, SumsLater, Upload, UploadId, UploadPart, WriteError, is_part};
 use kepler_types::access::Right;
 use kepler_types::sums::{Sums, UPLOAD_CHECKSUM};
 use s3s::dto::{
@@ -15,7 +15,7 @@ use crate::access::Asker;
 use crate::error::{too_much, write_error};
 use crate::names::{date, etag};
 use crate::object::Object;
-use crate::sums::{later, with_sums};
+use crate::sums::with_sums;
 use crate::tags::TagSet;
 use crate::writing::Destination;
 use crate::{metadata, names, sums, writing};
@@ -117,8 +117,9 @@ pub async fn create(
 
 pub async fn put(asker: &Asker, input: UploadPartInput) -> S3Result<UploadPartOutput> {
     let (id, upload) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
-    let (piece, sums) = writing::piece(asker, asker.take_payload()?, ChecksumChoice::of(&upload).algorithm)?;
-    let stored = asker.services.put_part(&id, number(input.part_number)?, piece, later(sums.clone())).await;
+    let algorithm = ChecksumChoice::of(&upload).algorithm;
+    let (piece, later, sums) = writing::piece(asker, asker.take_payload()?, algorithm, upload.part_bytes)?;
+    let stored = asker.services.put_part(&id, number(input.part_number)?, piece, Some(later)).await;
     stored.map_err(no_upload)?;
     let sums = sums.await.unwrap_or_default();
     let output = UploadPartOutput { e_tag: Some(etag(sums.etag.clone())), ..UploadPartOutput::default() };
@@ -149,8 +150,8 @@ pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadP
             ContentPiece::Part { from, offset: range.start, length: Some(range.end - range.start) }
         }
     };
-    let kept = Box::pin(std::future::ready(sums.clone()));
-    let stored = asker.services.put_part(&id, number(input.part_number)?, piece, Some(kept)).await;
+    let kept = sums.clone().map(SumsLater::known);
+    let stored = asker.services.put_part(&id, number(input.part_number)?, piece, kept).await;
     let part = UploadPart { sums, ..stored.map_err(no_upload)? };
     let result = CopyPartResult {
         e_tag: Some(etag(tag(&part))),

@@ -6,7 +6,8 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use kepler_service::{Body, BodyError, OpenFile, SumsLater};
+use kepler_service::{Body, BodyError, OpenFile};
+use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::sums::Sums;
 use md5::{Digest as _, Md5};
 use s3s::checksum::ChecksumHasher;
@@ -72,6 +73,8 @@ pub struct AnnouncedSums {
     md5: Option<Vec<u8>>,
     /// The SHA-256 that the signature covers.
     sha256: Option<Vec<u8>>,
+    /// The same as a CID, if the write checks it instead.
+    root: Option<ChunkId>,
     /// A checksum and its value, which is `None` if it follows in a trailer.
     checksum: Option<(&'static str, Option<String>)>,
     /// The checksums to compute.
@@ -105,6 +108,7 @@ impl AnnouncedSums {
         Ok(Self {
             md5: md5.transpose()?,
             sha256: text("x-amz-content-sha256").and_then(|text| hex::decode(text).ok()),
+            root: None,
             algorithms: checksum.as_ref().map(|(algorithm, _)| *algorithm).or(named).into_iter().collect(),
             checksum,
             trailers,
@@ -115,6 +119,14 @@ impl AnnouncedSums {
     pub fn also_compute(mut self, algorithm: Option<&'static str>) -> Self {
         self.algorithms.extend(algorithm);
         self
+    }
+
+    /// For a body of one chunk, whose CID is its SHA-256. That is then not computed here, and the caller must check the CID.
+    #[must_use]
+    pub fn leave_sha256_to_write(&mut self) -> Option<ChunkId> {
+        let digest = self.sha256.as_deref()?.try_into().ok()?;
+        self.root = Some(ChunkId::from_digest(Codec::Raw, digest));
+        self.root
     }
 
     /// For a request whose checksum header does not describe its body. A trailer always does.
@@ -286,12 +298,13 @@ impl HashingBody {
         let mut hasher = Self::hasher(self.at).await?;
         hasher.update(&self.waiting);
         let (md5, mut others) = hasher.finish();
-        if let Some(sha256) = self.sha256.map(Context::finish) {
-            if self.announced.sha256.as_deref().is_some_and(|signed| signed != sha256.as_ref()) {
+        let computed = self.sha256.map(|sha256| sha256.finish().as_ref().to_vec());
+        if let Some(sha256) = computed.or_else(|| Some(self.announced.root?.digest().to_vec())) {
+            if self.announced.sha256.as_ref().is_some_and(|signed| *signed != sha256) {
                 return Err(BodyError::Mismatch("SHA-256"));
             }
             if self.announced.algorithms.contains(&"sha256") {
-                others.insert("sha256".to_owned(), base64(sha256.as_ref()));
+                others.insert("sha256".to_owned(), base64(&sha256));
             }
         }
         self.announced.check(self.received, &md5, &others)?;
@@ -308,7 +321,7 @@ pub fn summed(body: Body, announced: AnnouncedSums) -> (Body, SharedSums) {
     let (done, known) = oneshot::channel();
     let at = At::Here(Box::new(Hasher::new(&announced.algorithms)));
     let needs_sha256 = announced.sha256.is_some() || announced.algorithms.contains(&"sha256");
-    let sha256 = needs_sha256.then(|| Context::new(&SHA256));
+    let sha256 = (needs_sha256 && announced.root.is_none()).then(|| Context::new(&SHA256));
     let passing =
         HashingBody { body, at, sha256, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
     let passed = stream::try_unfold(Some(passing), async |passing| {
@@ -322,11 +335,6 @@ pub fn summed(body: Body, announced: AnnouncedSums) -> (Body, SharedSums) {
         }
     });
     (Box::pin(passed), known.map(Result::ok).boxed().shared())
-}
-
-/// The sums as a write takes them.
-pub fn later(known: SharedSums) -> Option<SumsLater> {
-    Some(Box::pin(known))
 }
 
 #[cfg(test)]
@@ -382,6 +390,14 @@ mod tests {
             assert_eq!(sums.unwrap().others.get("sha256").map(String::as_str), expected);
             assert!(pass(5, AnnouncedSums::read(&headers(given), None).unwrap()).await.0.is_err());
         }
+    }
+
+    #[tokio::test]
+    async fn a_sha256_that_is_left_to_the_write_is_not_computed() {
+        let mut announced = AnnouncedSums { sha256: Some(vec![7; 32]), ..AnnouncedSums::default() };
+        assert_eq!(announced.leave_sha256_to_write(), Some(ChunkId::from_digest(Codec::Raw, [7; 32])));
+        let (_, sums) = pass(5, announced.also_compute(Some("sha256"))).await;
+        assert_eq!(sums.unwrap().others["sha256"], base64(&[7; 32]));
     }
 
     #[tokio::test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::object_version::Protection;
-use kepler_service::{ContentPiece, Description, Source, WriteRequest};
+use kepler_service::{ContentPiece, Description, Source, SumsLater, WriteRequest};
 use kepler_types::name::Name;
 use kepler_types::sums::Sums;
 use kepler_types::version::Content;
@@ -19,24 +19,27 @@ use crate::acl::Subject;
 use crate::error::write_error;
 use crate::names::{date, etag};
 use crate::object::Object;
-use crate::sums::{AnnouncedSums, SharedSums, checksum_type, later, summed, with_sums};
+use crate::sums::{AnnouncedSums, SharedSums, checksum_type, summed, with_sums};
 use crate::tags::TagSet;
 use crate::{acl, buckets, conditions, late_write, lifecycle, metadata, names, object, object_lock, sums};
 
-/// A body as the services take it, and its sums once it has been read. `algorithm` is computed even if the client sent
-/// no checksum.
+/// A body as the services take it, and its sums, for the write and for the answer. `algorithm` is computed even if the
+/// client sent no checksum. `chunk_size` is that of the write.
 pub fn piece(
     asker: &Asker,
     payload: Payload,
     algorithm: Option<&'static str>,
-) -> S3Result<(ContentPiece, SharedSums)> {
-    let announced = AnnouncedSums::read(&asker.headers, payload.trailers)?.also_compute(algorithm);
+    chunk_size: u64,
+) -> S3Result<(ContentPiece, SumsLater, SharedSums)> {
+    let mut announced = AnnouncedSums::read(&asker.headers, payload.trailers)?.also_compute(algorithm);
+    let is_one_chunk = payload.length.is_some_and(|length| length <= chunk_size);
+    let root = if is_one_chunk { announced.leave_sha256_to_write() } else { None };
     let (body, sums) = summed(payload.body, announced);
     let piece = match payload.length {
         Some(length) => ContentPiece::Announced(length, body),
         None => ContentPiece::Bytes(body),
     };
-    Ok((piece, sums))
+    Ok((piece, SumsLater { computed: Box::pin(sums.clone()), root }, sums))
 }
 
 /// An object that is about to be created.
@@ -83,7 +86,7 @@ pub async fn store(
     let precondition = conditions::of_write(asker, &name).await?;
     let mut description = metadata::describe(&asker.headers, metadata)?;
     tags.write(&mut description.attributes)?;
-    let (piece, sums) = piece(asker, payload, None)?;
+    let (piece, later, sums) = piece(asker, payload, None, asker.services.chunk_size())?;
     let (piece, confirming) = late_write::confirm_at_end(asker, bucket, settings, piece);
     let write = WriteRequest {
         name,
@@ -91,7 +94,7 @@ pub async fn store(
         description: Some(description),
         precondition,
         durability: Durability::Quorum,
-        sums: later(sums.clone()),
+        sums: Some(later),
     };
     let receipt = tokio::select! {
         biased;
@@ -194,7 +197,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         description: Some(description),
         precondition,
         durability: Durability::Quorum,
-        sums: Some(Box::pin(std::future::ready(sums.clone()))),
+        sums: sums.clone().map(SumsLater::known),
     };
     let receipt = asker.services.write_object(write, protection).await.map_err(write_error)?;
     late_write::keep_settings(asker, &input.bucket, settings).await?;

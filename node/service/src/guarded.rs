@@ -99,6 +99,11 @@ impl GuardedServices {
         }
     }
 
+    /// The size of the chunks of new files.
+    pub fn chunk_size(&self) -> u64 {
+        self.services.writer.chunk_size() as u64
+    }
+
     /// Marks a request that the key's holder has signed for someone else, such as a presigned URL.
     pub fn mark_delegated(&mut self) {
         self.is_delegated = true;

@@ -110,7 +110,18 @@ impl TryFrom<api::Receipt> for Receipt {
 }
 
 /// Checksums that are available once the body has been read.
-pub type SumsLater = Pin<Box<dyn Future<Output = Option<Sums>> + Send>>;
+pub struct SumsLater {
+    pub computed: Pin<Box<dyn Future<Output = Option<Sums>> + Send>>,
+    /// The SHA-256 that a client has announced for a body of one chunk. The write fails unless the file has this CID.
+    pub root: Option<ChunkId>,
+}
+
+impl SumsLater {
+    /// Those of content that is stored already.
+    pub fn known(sums: Sums) -> Self {
+        Self { computed: Box::pin(std::future::ready(Some(sums))), root: None }
+    }
+}
 
 /// A file's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

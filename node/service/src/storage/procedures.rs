@@ -230,7 +230,7 @@ impl Procedures {
                     description: Some(Description { content_type, attributes }),
                     precondition,
                     durability,
-                    sums: sums.map(|sums| Box::pin(std::future::ready(Some(sums))) as SumsLater),
+                    sums: sums.map(SumsLater::known),
                 };
                 let receipt = self
                     .writer

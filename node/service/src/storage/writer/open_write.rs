@@ -33,7 +33,7 @@ use super::originals::{Originals, StoredChunk};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
 use crate::storage::admission::QuotaReservation;
-use crate::{Description, Receipt, SumsLater, WriteError};
+use crate::{BodyError, Description, Receipt, SumsLater, WriteError};
 
 /// A write is answered within this time after its last byte, or after the last progress of one of its chunks.
 const ANSWER_WITHIN: Duration = Duration::from_millis(9_500);
@@ -416,10 +416,13 @@ pub(super) struct StoredContent {
 }
 
 impl StoredContent {
-    /// Adds the client's checksums to the attributes.
+    /// Checks the announced root, and adds the client's checksums to the attributes.
     pub async fn with_sums(mut self, sums: SumsLater) -> Result<Self, WriteError> {
         let Content { root, attributes, .. } = &mut self.content;
-        if let Some(sums) = sums.await {
+        if sums.root.is_some_and(|announced| announced != *root) {
+            return Err(BodyError::Mismatch("SHA-256").into());
+        }
+        if let Some(sums) = sums.computed.await {
             sums.keep(root, attributes)?;
         }
         Ok(self)
