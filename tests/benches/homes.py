@@ -28,6 +28,7 @@ MIB = int(os.environ.get("BENCH_HOMES_MIB", 100))
 SIZE = MIB << 20
 MEGABITS = int(os.environ.get("BENCH_HOMES_MBIT", 20))
 ROUND_TRIP_MS, LONG_ROUND_TRIP_MS = 40, 100
+PHOTO_ROUND_TRIP_MS = 200
 HOMES = (1, 2, 3)
 TOKEN, SECRET = secrets.token_hex(16), secrets.token_hex(32)
 ROOT = Path(tempfile.mkdtemp(prefix="kepler-homes-"))
@@ -407,8 +408,28 @@ def long_get(_tcp):
     row(what, "80 % of TCP", *next(compare(measure)))
 
 
+def photo(_tcp):
+    """Plain HTTP takes turns with it, and makes the three downloads of each turn on one new connection."""
+    with cluster(Kepler, PHOTO_ROUND_TRIP_MS, has_reader=True) as store:
+        network = store.network
+        url = f"http://{address(1)}:8000/photo"
+        (ROOT / "photo").write_bytes(os.urandom(2 << 20))
+        store.file(1, "photo", "-T", ROOT / "photo")
+        network.spawn([*network.on(1), sys.executable, "-m", "http.server", "-p", "HTTP/1.1", "-b", address(1), "-d", ROOT, 8000])
+        wait_for("the plain server answers", lambda: network.curl(3, "-I", url))
+
+        def thrice(*arguments):
+            command = ["curl", "-fsS", "--noproxy", "*", "-w", "%{time_total} ", *arguments[:-1], *["-o", "/dev/null", arguments[-1]] * 3]
+            return [float(seconds) for seconds in run(*network.on(3), *command).split()]
+
+        rounds = [thrice(*store.arguments(3, "/v1/files/photo")) + thrice(url) for _ in range(5)]
+    first, _, third, plain_first, _, plain_third = map(statistics.median, zip(*rounds, strict=True))
+    for what, ours, plain in (("after a pause", first, plain_first), ("the third in a row", third, plain_third)):
+        row(f"get 2 MiB at {PHOTO_ROUND_TRIP_MS} ms, {what}", "1.6 times plain HTTP", f"{ours:.2f} s, {ours / plain:.2f} times")
+
+
 def main():
-    parts = {part.__name__: part for part in (put, put_apart, get, small, beside, sync, background, long_get)}
+    parts = {part.__name__: part for part in (put, put_apart, get, small, beside, sync, background, long_get, photo)}
     if unknown := set(sys.argv[1:]) - set(parts):
         sys.exit(f"homes.py: unknown part {', '.join(sorted(unknown))}; the parts are {', '.join(parts)}")
     if run("ip", "-o", "link").count("\n") > 1 and run("ip", "route"):
