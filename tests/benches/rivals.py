@@ -18,13 +18,16 @@ from typing import Any
 from clients import REGION, Endpoint, LoadError
 from rounds import ROUNDS, chosen_loads, in_turns, print_table, ratio, spread
 from stores import CURL, Nodes, System, chosen_systems, run, scratch_folder, setting
+from transfers import Client, rclone
 
 Figures = dict[str, Any]
 
-ALL_LOADS = "large small single range parts sync folder down"
+ALL_LOADS = "large small single range parts client sync folder down"
 LOADS = set(os.environ.get("BENCH_LOADS", ALL_LOADS).split())
 SYNC_FILES = setting("BENCH_SYNC_FILES", 50_000)
 FOLDER_FILES = setting("BENCH_FOLDER_FILES", 10_000)
+PHOTOS = setting("BENCH_PHOTOS", 200)
+TWO_WAY_FILES = setting("BENCH_TWO_WAY_FILES", 2_000)
 LARGE_BYTES = setting("BENCH_LARGE_MIB", 1024) << 20
 LARGE = f"{LARGE_BYTES >> 30} GiB" if LARGE_BYTES % (1 << 30) == 0 else f"{LARGE_BYTES >> 20} MiB"
 SETS = [pair.split(":") for pair in os.environ.get("BENCH_SETS", "4K:3000,64K:1500,4M:100").split(",")]
@@ -49,14 +52,14 @@ def large_file(folder: Path, name: str = "large") -> Path:
     return path
 
 
-def small_files(folder: Path, count: int) -> Path:
-    """A tree of files with 4 KiB of random bytes, 500 in a folder."""
-    tree = folder / f"tree-{count}"
+def small_files(folder: Path, count: int, name: str = "tree", size: int = 4096) -> Path:
+    """A tree of files with random bytes, 500 in a folder."""
+    tree = folder / f"{name}-{count}"
     if not tree.exists():
         for number in range(count):
             path = tree / str(number // 500) / str(number)
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(os.urandom(4096))
+            path.write_bytes(os.urandom(size))
     return tree
 
 
@@ -183,24 +186,10 @@ class Cluster:
 
     def put_parts(self) -> Figures:
         """One multipart upload by rclone, of bytes that the cluster does not have."""
-        settings = {
-            "ENDPOINT": self.endpoint.url,
-            "ACCESS_KEY_ID": self.endpoint.key,
-            "SECRET_ACCESS_KEY": self.endpoint.secret,
-            "REGION": REGION,
-            "PROVIDER": "Other",
-            "FORCE_PATH_STYLE": "true",
-            "NO_CHECK_BUCKET": "true",
-            "UPLOAD_CONCURRENCY": "8",
-            "CHUNK_SIZE": "16M",
-            "UPLOAD_CUTOFF": "16M",
-        }
-        environment = {f"RCLONE_S3_{key}": value for key, value in settings.items()}
-        command = ["rclone", "copyto", str(large_file(self.inputs, "parts")), f":s3:{self.endpoint.folder}/parts"]
-        if self.endpoint.certificate:
-            command += ["--ca-cert", self.endpoint.certificate]
+        parts = ["--s3-upload-concurrency=8", "--s3-chunk-size=16M", "--s3-upload-cutoff=16M"]
+        command = [*rclone(self.endpoint), *parts, "copyto", str(large_file(self.inputs, "parts")), f":s3:{self.endpoint.folder}/parts"]
         flush(self.inputs)
-        return self.transfer(command, {"HOME": str(self.inputs), **environment})
+        return self.transfer(command, {"HOME": str(self.inputs)})
 
     def kepler(self, *arguments: str) -> str:
         """Runs the client of the nodes' own build."""
@@ -232,7 +221,27 @@ class Cluster:
     def delete_folder(self) -> Figures:
         return self.command(FOLDER_FILES, "rm", "--recursive", "--force", "renamed/")
 
-    def loads(self, has_commands: bool) -> Iterator[tuple[str, Callable[[], Figures]]]:
+    def client_loads(self, has_commands: bool) -> Iterator[dict[str, Callable[[], Figures]]]:
+        client = Client(self.nodes, self.endpoint, self.cpu_seconds)
+        film = partial(large_file, self.inputs, "film")
+        photos = partial(small_files, self.inputs, PHOTOS, "photos", 3 << 20)
+        # A two-way sync leaves its state in the folder, so each cluster gets new ones.
+        notes = partial(small_files, self.nodes.folder, TWO_WAY_FILES)
+        group = {f"client: put {LARGE}": lambda: client.upload(film()), f"client: get {LARGE}": lambda: client.download(film())}
+        if not self.endpoint.key:
+            group[f"curl: get {LARGE} into a file"] = lambda: client.download(film(), CURL)
+        yield group
+        yield {
+            f"client: upload {PHOTOS} photos": lambda: client.upload(photos()),
+            f"client: download {PHOTOS} photos": lambda: client.download(photos()),
+        }
+        if has_commands:
+            yield {
+                f"client: upload {TWO_WAY_FILES:,} files, one-way": lambda: client.upload(notes("one-way")),
+                f"client: upload {TWO_WAY_FILES:,} files, two-way": lambda: client.upload(notes("two-way"), "--two-way"),
+            }
+
+    def loads(self, system: System) -> Iterator[tuple[str, Callable[[], Figures]]]:
         """The rows of the report. Each load must run before the next is asked for."""
         groups = []
         if "large" in LOADS:
@@ -255,9 +264,11 @@ class Cluster:
                 groups.append({f"put {name}, one client": partial(self.many, "put", size, puts, clients=1)})
         if "parts" in LOADS and self.endpoint.key:
             groups.append({f"put {LARGE}, eight parts at once": self.put_parts})
-        if "sync" in LOADS and has_commands:
+        if "client" in LOADS and (shutil.which("rclone") if self.endpoint.key else system.is_kepler):
+            groups.extend(self.client_loads(system.has_commands))
+        if "sync" in LOADS and system.has_commands:
             groups.append({f"sync {SYNC_FILES:,} files": partial(self.sync, SYNC_FILES)})
-        if "folder" in LOADS and has_commands:
+        if "folder" in LOADS and system.has_commands:
             groups.append({f"rename {FOLDER_FILES:,} files": self.rename_folder, f"rm -r {FOLDER_FILES:,} files": self.delete_folder})
 
         degraded = {}
@@ -276,7 +287,7 @@ def measure(system: System, inputs: Path) -> Iterator[Figures]:
     """One round on a new cluster."""
     try:
         with system.running() as (nodes, endpoint):
-            for row, load in Cluster(nodes, endpoint, inputs).loads(system.has_commands):
+            for row, load in Cluster(nodes, endpoint, inputs).loads(system):
                 try:
                     figures = load()
                 except (LoadError, OSError) as error:
@@ -296,6 +307,7 @@ def medians(rounds: list[Figures]) -> Figures:
 def cell(figures: Figures) -> str:
     forms = {
         "failed": "failed",
+        "client_mib": "{mb_per_s:.1f} MB/s, {cpu:.2f} + {client_cpu:.2f} s, {client_mib:.0f} MiB",
         "mb_per_s": "{mb_per_s:.0f} MB/s, {cpu:.1f} s",
         "per_s": "{per_s:.0f}/s, {p50:.1f} / {p99:.1f} ms, {cpu:.1f} + {client_cpu:.2f} s",
         "files_per_s": "{files_per_s:.0f}/s, {cpu:.1f} s, {kb:.1f} KB",
@@ -348,6 +360,7 @@ def report(lines: list[Figures], ours: list[str]) -> None:
     print("Medians. Three copies and fsync, unless the column says otherwise. Cells show the rate, then for small files the")
     print("p50 / p99 latency, then the CPU seconds of all nodes, and for small files + those of the clients.")
     print("Commands also show the bytes that a node writes for each file.")
+    print("The `client` is `kepler`, or rclone for S3. Its rows end with its own CPU seconds and its peak memory.")
     print("Small files have 16 clients, unless the row says otherwise.\n")
     print_table(labels, {row: [cell(figures) for figures in of.values()] for row, of in table.items()})
     if DISK in labels:
@@ -368,6 +381,9 @@ def main() -> None:
     if "parts" in LOADS and not shutil.which("rclone"):
         print("- the multipart upload: left out; install rclone")
         LOADS.remove("parts")
+    if "client" in LOADS and not shutil.which("time"):
+        print("- the clients: left out; install GNU time")
+        LOADS.remove("client")
     print(f"- rounds: {ROUNDS}, in each of which the systems take turns on new clusters")
 
     lines = []

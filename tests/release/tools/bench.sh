@@ -6,8 +6,8 @@ export RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup}
 demand make python3
 unset "${!BENCH_@}" MAKEFLAGS
 export KEPLER_BIN_DIR=$built BENCH_DIR=$work/data BENCH_PAGE=$work/page.md
-export BENCH_SYSTEMS=kepler BENCH_ROUNDS=1 BENCH_LOADS='large small sync folder' BENCH_LARGE_MIB=1 BENCH_SETS=4K:20
-export BENCH_SYNC_FILES=5 BENCH_FOLDER_FILES=5
+export BENCH_SYSTEMS=kepler BENCH_ROUNDS=1 BENCH_LOADS='large small client sync folder' BENCH_LARGE_MIB=1 BENCH_SETS=4K:20
+export BENCH_SYNC_FILES=5 BENCH_FOLDER_FILES=5 BENCH_PHOTOS=2 BENCH_TWO_WAY_FILES=5
 bench() { make --silent -C "$root" bench T=rivals; }
 
 mkdir broken
@@ -24,6 +24,9 @@ for row in 'put 1 MiB' 'get 1 MiB, warm' 'put 4 KiB' 'get 4 KiB'; do
 done
 for row in sync rename 'rm -r'; do
   grep -Eq "^\| $row 5 files \|.* KB \|" page.md || fail "the report has no figures for $row"
+done
+for row in 'get 1 MiB' 'download 2 photos' 'upload 5 files, two-way'; do
+  grep -Eq "^\| client: $row \|.* MiB \|" page.md || fail "the report has no figures for the client's $row"
 done
 rmdir data || fail 'the run left files behind'
 ok 'both APIs are measured'
