@@ -62,7 +62,7 @@ pub use self::plan::{DELETION_WINDOW, Plan, is_git_object, plan, vanished};
 pub use self::quotas::{FullQuotas, QuotaRoom, growth};
 pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
 pub use self::save::Save;
-pub use self::schedule::{Busy, Scheduler, transfer_size};
+pub use self::schedule::{Busy, SMALL_TRANSFERS, Scheduler, is_small_transfer, transfer_size};
 pub use self::sharing::unchanged_copies;
 pub use self::successors::Successors;
 pub use self::task::{Entries, Task};

@@ -5,12 +5,15 @@
 //!
 //! - The phases before the transfers run one after another. Only the upload of an edited file does not wait for them.
 //!   A folder's move in the store holds up only the transfers of its own plan.
-//! - Transfers run in lanes by size, so that a large file never holds up a small one.
+//! - Transfers run in lanes by size, so that a large file never holds up a small one. Uploads that share a request also
+//!   share a place in their lane.
 //! - A delete in the store waits for the uploads that appeared with it. One of them may be the same file, edited. If one
 //!   fails, the next plan decides on the delete.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use kepler_types::chunk::SMALL_BYTES;
 
 use crate::action::{Action, Phase};
 use crate::entry::{Entry, Step};
@@ -20,13 +23,22 @@ use crate::trees::Content;
 
 /// The largest file of each lane in bytes, and how many tasks the lane runs at once. Steps without a transfer use a lane
 /// of their own, which is like the first.
-const LANES: [(u64, usize); 3] = [(1 << 20, 48), (32 << 20, 12), (u64::MAX, 4)];
+const LANES: [(u64, usize); 3] = [(1 << 20, SMALL_TRANSFERS), (32 << 20, 12), (u64::MAX, 4)];
+
+/// How many [small transfers](is_small_transfer) may have requests of their own at once.
+pub const SMALL_TRANSFERS: usize = 48;
+
+/// The weight of a task with a request of its own. An upload in a page weighs less, by its size, so a new save waits behind
+/// no more bytes than with a lane full of files of [`SMALL_BYTES`].
+const FULL_WEIGHT: usize = 8;
 
 /// The index of the lane for steps without a transfer.
 const OTHER_STEPS: usize = LANES.len();
 
 #[derive(Default)]
 pub struct Scheduler {
+    /// Whether the client sends small files in pages.
+    pub uses_pages: bool,
     entries: Vec<Entry>,
     /// The number of the last plan.
     round: u64,
@@ -47,6 +59,7 @@ pub struct Scheduler {
 struct StartedTask {
     phase: Phase,
     lane: usize,
+    weight: usize,
     is_running: bool,
     /// Whether it is the upload of a file, and has not succeeded.
     is_arriving: bool,
@@ -144,7 +157,7 @@ impl Scheduler {
     /// The tasks to start now, in this order. Those of a [sequential](Phase::is_sequential) phase must also end in it.
     pub fn start(&mut self) -> Vec<Task> {
         let mut tasks = Vec::new();
-        let mut room = self.room(OTHER_STEPS);
+        let mut room = self.room(OTHER_STEPS) / FULL_WEIGHT;
         while room > 0
             && let Some(action) = self.next_other_step()
         {
@@ -153,11 +166,16 @@ impl Scheduler {
         }
         let is_prepared = self.first.is_empty() && !self.has_started(|phase| phase < Phase::Transfer);
         for lane in 0..LANES.len() {
-            for _ in 0..self.room(lane) {
-                let may_start =
-                    |action: &mut Action| is_prepared || is_edit(&self.entries[action.entry], action.step);
-                let Some(action) = self.transfers[lane].pop_front_if(may_start) else { break };
+            let mut room = self.room(lane);
+            while let Some(&action) = self.transfers[lane].front() {
+                let weight = self.weight(action);
+                let may_start = is_prepared || is_edit(&self.entries[action.entry], action.step);
+                if !may_start || weight > room {
+                    break;
+                }
+                self.transfers[lane].pop_front();
                 tasks.push(self.take(action));
+                room -= weight;
             }
         }
         tasks
@@ -226,12 +244,23 @@ impl Scheduler {
         self.arriving.clear();
     }
 
-    /// How many tasks a lane may start. It waits until it is half empty, so that many small tasks share one commit.
+    /// The weight that a lane may start. It waits until it is half empty, so that many small tasks share one commit.
     fn room(&self, lane: usize) -> usize {
-        let (_, most) = LANES[lane % LANES.len()];
-        let running = self.started.values().filter(|task| task.lane == lane && task.is_running).count();
+        let (_, places) = LANES[lane % LANES.len()];
+        let most = places * FULL_WEIGHT;
+        let tasks = self.started.values().filter(|task| task.lane == lane && task.is_running);
+        let running: usize = tasks.map(|task| task.weight).sum();
         let is_batched = lane.is_multiple_of(LANES.len());
         if is_batched && running > most / 2 { 0 } else { most - running }
+    }
+
+    fn weight(&self, action: Action) -> usize {
+        let entry = &self.entries[action.entry];
+        if !self.uses_pages || !is_arrival(entry, action.step) || lane(entry, action) != 0 {
+            return FULL_WEIGHT;
+        }
+        let size = transfer_size(entry, action.step) as usize;
+        size.div_ceil(SMALL_BYTES / FULL_WEIGHT).clamp(1, FULL_WEIGHT)
     }
 
     fn next_other_step(&mut self) -> Option<Action> {
@@ -265,6 +294,7 @@ impl Scheduler {
         let started = StartedTask {
             phase: action.phase,
             lane: lane(&task.entry, action),
+            weight: self.weight(action),
             is_running: true,
             is_arriving: is_arrival(&task.entry, action.step),
             moves_since: matches!(action.step, Step::MoveFolder { .. }).then_some(self.round),
@@ -286,6 +316,13 @@ pub fn transfer_size(entry: &Entry, step: Step) -> u64 {
         | (Step::Download, _, Some(Content::File { size, .. })) => *size,
         _ => 0,
     }
+}
+
+/// Whether a task is in the lane of the smallest files, or stores a folder's marker.
+pub fn is_small_transfer(task: &Task) -> bool {
+    let (largest, _) = LANES[0];
+    matches!(task.phase, Phase::Transfer | Phase::MakeMarkers)
+        && transfer_size(&task.entry, task.step) <= largest
 }
 
 fn lane(entry: &Entry, action: Action) -> usize {

@@ -2,6 +2,7 @@
 
 mod client;
 mod disk;
+mod lanes;
 mod quota;
 mod renames;
 mod room;
