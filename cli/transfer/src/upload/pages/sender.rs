@@ -32,7 +32,7 @@ pub struct QueuedFile {
     /// Its JSON in the index.
     pub entry: Vec<u8>,
     pub content: Bytes,
-    /// Dropped if the file was not stored, and has to be sent alone.
+    /// Dropped if the file was not stored, and has to be sent alone. Closed if its upload was cancelled.
     pub reply: oneshot::Sender<Result<Receipt, Failure>>,
 }
 
@@ -45,15 +45,18 @@ enum Feedback {
     Failed,
     /// The node is an older one or has too many pages, or a proxy does not pass them on.
     Refused,
+    /// All of its uploads were cancelled.
+    Cancelled,
 }
 
 /// Sends pages until the command ends or pages are refused.
 pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiver<QueuedFile>) {
     let mut in_flight = FuturesUnordered::new();
-    let mut waiting = Vec::new();
+    let mut waiting: Vec<QueuedFile> = Vec::new();
     let mut limit = SMALLEST_PAGE;
     let mut failures = 0;
     loop {
+        waiting.retain(|file| !file.reply.is_closed());
         while in_flight.len() < PAGES_AT_ONCE && !waiting.is_empty() {
             let count = fitting(&waiting).min(limit);
             in_flight.push(send(&client, durability, waiting.drain(..count).collect()));
@@ -69,6 +72,7 @@ pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiv
                 Feedback::Slow => limit = (limit / 2).max(SMALLEST_PAGE),
                 Feedback::Failed if failures < MAX_FAILED_PAGES => failures += 1,
                 Feedback::Failed | Feedback::Refused => break,
+                Feedback::Cancelled => {}
             },
         }
     }
@@ -89,11 +93,17 @@ fn fitting(files: &[QueuedFile]) -> usize {
 }
 
 /// Sends one page, and tells each file its outcome.
-async fn send(client: &Client, durability: Durability, files: Vec<QueuedFile>) -> Feedback {
+async fn send(client: &Client, durability: Durability, mut files: Vec<QueuedFile>) -> Feedback {
     let began = Instant::now();
     let node = client.nodes.current();
     let count = files.len();
-    let outcomes = match post(client, durability, &files).await {
+    let page = encode(&files);
+    let answer = tokio::select! {
+        biased;
+        () = all_cancelled(&mut files) => return Feedback::Cancelled,
+        answer = post(client, durability, page, count) => answer,
+    };
+    let outcomes = match answer {
         Ok(outcomes) => outcomes,
         Err(error) => return fail(client, files, &error),
     };
@@ -113,6 +123,12 @@ async fn send(client: &Client, durability: Durability, files: Vec<QueuedFile>) -
     if began.elapsed() < TARGET_LATENCY { Feedback::Quick(count) } else { Feedback::Slow }
 }
 
+async fn all_cancelled(files: &mut [QueuedFile]) {
+    for file in files {
+        file.reply.closed().await;
+    }
+}
+
 /// Passes the failure of a whole page on to its files, unless they may succeed alone.
 fn fail(client: &Client, files: Vec<QueuedFile>, error: &anyhow::Error) -> Feedback {
     if matches!(error.status(), Some(300..=499 | 501)) {
@@ -126,14 +142,18 @@ fn fail(client: &Client, files: Vec<QueuedFile>, error: &anyhow::Error) -> Feedb
     Feedback::Failed
 }
 
-async fn post(client: &Client, durability: Durability, files: &[QueuedFile]) -> Result<Vec<FileOutcome>> {
-    let page = encode(files);
+async fn post(
+    client: &Client,
+    durability: Durability,
+    page: Vec<u8>,
+    count: usize,
+) -> Result<Vec<FileOutcome>> {
     let length = page.len() as u64;
     let (sending, body) =
         UploadProgress::new(pieces(Cursor::new(page), Some(length), None, None), &ProgressBar::hidden());
     let call = client.call_streaming(PutPage { durability }, body).header("Content-Length", length);
     let outcomes = sending.watch(client, call.send()).await?.files;
-    ensure!(outcomes.len() == files.len(), "it reported {} of {} files", outcomes.len(), files.len());
+    ensure!(outcomes.len() == count, "it reported {} of {count} files", outcomes.len());
     Ok(outcomes)
 }
 
