@@ -2,7 +2,7 @@
 
 use std::fs::{File, Metadata};
 use std::hash::BuildHasher as _;
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -81,7 +81,10 @@ impl Snapshot {
             let mut bytes = Vec::with_capacity(length as usize + 1);
             File::open(&snapshot.path)?.take(length + 1).read_to_end(&mut bytes)?;
             unchanged(bytes.len() as u64 == length)?;
-            snapshot.check_content()?;
+            snapshot.check_metadata()?;
+            if let Some(before) = snapshot.checksum {
+                unchanged(checksum_of(bytes.as_slice(), length, || true)? == before)?;
+            }
             Ok(bytes.into())
         };
         spawn_blocking(read).await?
@@ -108,10 +111,14 @@ fn is_recent(metadata: &Metadata) -> bool {
 /// # Errors
 /// The file cannot be read, or the result is no longer wanted.
 pub fn checksum(path: &Path, length: u64, is_wanted: impl Fn() -> bool) -> io::Result<u64> {
-    let mut file = File::open(path)?.take(length);
+    checksum_of(File::open(path)?, length, is_wanted)
+}
+
+fn checksum_of(source: impl Read, length: u64, is_wanted: impl Fn() -> bool) -> io::Result<u64> {
+    let mut source = source.take(length);
     let mut block = Vec::with_capacity(length.min(BLOCK) as usize);
     let mut sum = 0;
-    while file.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
+    while source.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
         if !is_wanted() {
             return Err(io::ErrorKind::Interrupted.into());
         }
