@@ -21,6 +21,7 @@ mod strays;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -29,9 +30,9 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::{Cause, Client, ErrorExt as _};
-use kepler_sync::{Outcome, QuotaRoom, Scheduler, Step, Task};
+use kepler_sync::{Outcome, QuotaRoom, SMALL_TRANSFERS, Scheduler, Step, Task, is_small_transfer};
 use kepler_transfer::strays::Sign;
-use kepler_transfer::upload::UnansweredAttempts;
+use kepler_transfer::upload::{Pages, UnansweredAttempts};
 use tokio::time::{Instant, sleep_until};
 
 pub use self::failures::Failures;
@@ -58,6 +59,8 @@ pub struct Work<'a> {
     /// As of the last plan. It is empty unless files wait for a quota.
     pub quotas: Vec<QuotaRoom>,
     strays: Rc<Strays>,
+    /// Dropped when the work runs out, so that one refusal does not end pages for a sync that runs for weeks.
+    pages: Option<Arc<Pages>>,
     running: FuturesUnordered<LocalBoxFuture<'a, FinishedTask>>,
     cancellers: BTreeMap<String, AbortHandle>,
     /// The results that are not recorded yet.
@@ -92,6 +95,7 @@ impl<'a> Work<'a> {
             scheduler: Scheduler::default(),
             quotas: Vec::new(),
             strays: Rc::new(Strays::load(disk.state)?),
+            pages: None,
             running: FuturesUnordered::new(),
             cancellers: BTreeMap::new(),
             ended: Vec::new(),
@@ -110,6 +114,13 @@ impl<'a> Work<'a> {
 
     /// Starts the tasks that are due. A transaction must be open.
     pub async fn start(&mut self, client: &Client, bar: &ProgressBar) -> Result<()> {
+        if self.scheduler.pending().next().is_none() {
+            self.pages = None;
+            return Ok(());
+        }
+        let durability = self.config.durability;
+        let pages = self.pages.get_or_insert_with(|| Pages::start(client, durability, SMALL_TRANSFERS));
+        self.scheduler.uses_pages = pages.are_open();
         let tasks = self.scheduler.start();
         if tasks.is_empty() {
             return Ok(());
@@ -126,7 +137,14 @@ impl<'a> Work<'a> {
             let unanswered = UnansweredAttempts::default();
             let noted = unanswered.clone();
             let lacks_room = self.quotas.iter().any(|quota| quota.refuses(&task.entry));
+            // Under a bandwidth limit the lanes suffice, and a new folder must not wait for a slow transfer's turn.
+            let needs_turn = is_small_transfer(&task) && client.limiter.is_none();
+            let pages = if needs_turn { self.pages.clone() } else { None };
             let (attempt, canceller) = abortable(Box::pin(async move {
+                let turn = match pages {
+                    Some(pages) => Some(pages.turn().await),
+                    None => None,
+                };
                 let sender = Sender {
                     client: &client,
                     config,
@@ -135,6 +153,7 @@ impl<'a> Work<'a> {
                     bar: &bar,
                     unanswered: &noted,
                     lacks_room,
+                    turn: turn.as_ref(),
                 };
                 attempt(&sender, &strays, &planned).await
             }));
@@ -197,6 +216,7 @@ impl<'a> Work<'a> {
             self.note(ended);
         }
         self.scheduler.clear();
+        self.pages = None;
     }
 
     /// Writes the results so far into the open transaction, and returns them.

@@ -60,6 +60,11 @@ impl Pages {
         })
     }
 
+    /// False under a bandwidth limit, and once pages were refused or have failed too often.
+    pub fn are_open(&self) -> bool {
+        !self.queue.is_closed()
+    }
+
     /// Waits until work on another file may start.
     pub async fn turn(self: &Arc<Self>) -> Arc<Turn> {
         let permit = Mutex::new(Some(self.permit().await));
@@ -73,8 +78,11 @@ impl Pages {
     /// The bytes of a request that a page can carry.
     async fn content(&self, request: Request<'_>) -> Option<Bytes> {
         let Request { upload, change, snapshot, .. } = request;
-        if self.queue.is_closed() || !matches!(change, Change::Whole) || upload.durability != self.durability
-        {
+        if !self.are_open() || !matches!(change, Change::Whole) || upload.durability != self.durability {
+            return None;
+        }
+        if upload.lacks_room {
+            // Only a request of its own can be refused before its content is sent.
             return None;
         }
         let size = match &upload.source {

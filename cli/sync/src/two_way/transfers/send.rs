@@ -1,6 +1,7 @@
 //! The steps that change the store or read its history. Every write has a condition, so it replaces only the version
 //! that it names. A concurrent version survives, and the next round splits it off.
 
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
@@ -14,7 +15,9 @@ use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::look_up;
 use kepler_transfer::strays::Sign;
-use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, UnansweredAttempts, Upload, store_described};
+use kepler_transfer::upload::{
+    Condition, LARGE, Reuse, Source, Turn, UnansweredAttempts, Upload, store_described,
+};
 
 use super::folder_metadata;
 use crate::two_way::Config;
@@ -33,11 +36,13 @@ pub struct Sender<'a> {
     pub unanswered: &'a UnansweredAttempts,
     /// See [`Upload::lacks_room`].
     pub lacks_room: bool,
+    /// See [`Upload::turn`].
+    pub turn: Option<&'a Arc<Turn>>,
 }
 
 impl Sender<'_> {
     pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
-        let Self { client, config, disk, writer, bar, unanswered, lacks_room } = *self;
+        let Self { client, config, disk, writer, bar, unanswered, lacks_room, turn } = *self;
         let local = entry.local.as_ref().context("it has no local file")?;
         let path = disk.path(&entry.path)?;
         let found = path.symlink_metadata()?;
@@ -56,6 +61,7 @@ impl Sender<'_> {
             reuse: Reuse::Unchanged,
             unanswered: Some(unanswered.clone()),
             lacks_room,
+            turn: turn.cloned(),
             ..Upload::new(source, config.name(&entry.path)?)
         };
         // A multipart upload resumes only with the same attributes, so it gets no mark.

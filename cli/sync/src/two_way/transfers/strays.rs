@@ -13,8 +13,8 @@ use crate::two_way::state::State;
 /// The key of the strays in the state.
 const KEY: &str = "strays";
 
-/// How many of the latest strays are remembered.
-const MAX_STRAYS: usize = 1024;
+/// How many of the latest strays are remembered. One outage can leave hundreds, if it hits full pages.
+const MAX_STRAYS: usize = 8192;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Stray {
