@@ -2,8 +2,6 @@
 
 use anyhow::{Context as _, Result};
 use bytes::{Bytes, BytesMut};
-use kepler_protocol::api::endpoint::GetChunk;
-use kepler_protocol::chunk::{Chunk, ChunkId};
 use reqwest::header::HeaderMap;
 use reqwest::{RequestBuilder, Response};
 use serde::de::DeserializeOwned;
@@ -11,9 +9,6 @@ use serde::de::DeserializeOwned;
 use super::watchdog::AnsweredBy;
 use super::{Client, read_json};
 use crate::failure::Failure;
-
-/// The largest chunk that is accepted, in bytes.
-const MAX_CHUNK: usize = 64 << 20;
 
 /// The most bytes that are allocated for an announced length before they arrive.
 const MAX_ANNOUNCED: u64 = 4 << 20;
@@ -23,18 +18,6 @@ const MAX_ANNOUNCED: u64 = 4 << 20;
 struct StoredData;
 
 impl Client {
-    /// Downloads a chunk, and verifies it against its id.
-    ///
-    /// # Errors
-    /// The request fails, or [`Failure::Untrusted`] if the bytes are not the chunk's.
-    pub async fn chunk(&self, id: ChunkId) -> Result<Chunk> {
-        let (_, bytes) = self.call(GetChunk::new(id)).bytes(MAX_CHUNK).await?;
-        if let Some(limiter) = &self.limiter {
-            limiter.pace(0).await;
-        }
-        Ok(Chunk::verify(id, bytes).map_err(|corrupt| Failure::Untrusted(corrupt.to_string()))?)
-    }
-
     /// The body of a response, up to `limit` bytes. Stored data is read within the bandwidth limit.
     ///
     /// # Errors

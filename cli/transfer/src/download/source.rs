@@ -13,14 +13,11 @@ use kepler_protocol::api::endpoint::{GetChunk, StatFile};
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::Builder;
 use kepler_requests::{Client, ErrorExt as _, Notice};
-use tokio::task::spawn_blocking;
 
 use super::ranges::Ranges;
 use super::{ReplacedVersionError, untrusted};
+use crate::hashing;
 use crate::remote::Remote;
-
-/// A chunk up to this size, in bytes, is hashed on the runtime's own thread.
-const HASHED_IN_PLACE: usize = 256 << 10;
 
 /// A chunk of a file's content.
 #[derive(Clone, Debug)]
@@ -139,16 +136,24 @@ impl<'a> Source<'a> {
         if self.route.get() == Some(&Route::Name) {
             return Ok(None);
         }
-        match self.client.chunk(id).await {
-            Ok(chunk) => {
+        match self.client.call(GetChunk::new(id)).bytes(MAX_CHUNK_BYTES).await {
+            Ok((_, bytes)) => {
                 self.route.get_or_init(|| Route::Cid);
-                Ok(Some(chunk))
+                self.finish_pacing().await;
+                verify(id, bytes).await.map(Some)
             }
             // Once the root has arrived by its CID, a 404 means that the chunk is lost.
             Err(error) if is_refusal(&error) && *self.route.get_or_init(|| Route::Name) == Route::Name => {
                 Ok(None)
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// A response is read faster than a very low bandwidth limit allows. This waits for the difference.
+    async fn finish_pacing(&self) {
+        if let Some(limiter) = &self.client.limiter {
+            limiter.pace(0).await;
         }
     }
 
@@ -180,12 +185,6 @@ fn is_refusal(error: &anyhow::Error) -> bool {
     matches!(error.status(), Some(401 | 403 | 404))
 }
 
-/// Hashing takes milliseconds, in which the runtime can receive the next chunks.
 async fn verify(id: ChunkId, bytes: Bytes) -> Result<Chunk> {
-    let verified = if bytes.len() <= HASHED_IN_PLACE {
-        Chunk::verify(id, bytes)
-    } else {
-        spawn_blocking(move || Chunk::verify(id, bytes)).await?
-    };
-    verified.map_err(untrusted)
+    hashing::verify(id, bytes).await?.map_err(untrusted)
 }
