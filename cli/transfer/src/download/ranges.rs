@@ -4,6 +4,7 @@
 //! A proxy may ignore `Range` and send the whole file: then the bytes before the range are skipped.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, ensure};
 use bytes::{Bytes, BytesMut};
@@ -11,7 +12,7 @@ use kepler_protocol::api::endpoint::GetFile;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use reqwest::{Response, StatusCode};
-use tokio::sync::{Mutex, SemaphorePermit};
+use tokio::sync::Mutex;
 
 use super::{ReplacedVersionError, lacks_chunk, untrusted};
 use crate::remote::Remote;
@@ -22,16 +23,32 @@ pub struct Ranges<'a> {
     file: &'a Remote,
     /// The response that has further bytes. Reads get the lock in the order in which they asked for it.
     open: Mutex<Option<Body<'a>>>,
+    /// Whether a response has shown that `Range` is not ignored.
+    serves_ranges: AtomicBool,
 }
 
 impl<'a> Ranges<'a> {
     pub fn new(client: &'a Client, file: &'a Remote) -> Self {
-        Self { client, file, open: Mutex::new(None) }
+        Self { client, file, open: Mutex::new(None), serves_ranges: AtomicBool::new(false) }
     }
 
     /// Reads `range`, which has at most the size of a chunk. A new request asks for the bytes up to `run_end`.
-    pub async fn read(&self, range: Range<u64>, mut run_end: u64) -> Result<Bytes> {
+    pub async fn read(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
         let mut open = self.open.lock().await;
+        if open.is_none() && run_end == range.end && self.serves_ranges.load(Ordering::Relaxed) {
+            // No other read can share this response, so none has to wait for it.
+            drop(open);
+            return self.read_from(&mut None, range, run_end).await;
+        }
+        self.read_from(&mut open, range, run_end).await
+    }
+
+    async fn read_from(
+        &self,
+        open: &mut Option<Body<'a>>,
+        range: Range<u64>,
+        mut run_end: u64,
+    ) -> Result<Bytes> {
         let mut failover = self.client.failover();
         loop {
             let is_run = run_end > range.end;
@@ -67,7 +84,6 @@ impl<'a> Ranges<'a> {
 
     async fn request(&self, range: Range<u64>) -> Result<Body<'a>> {
         let Self { client, file, .. } = *self;
-        let admitted = client.admit(Some(range.end - range.start)).await;
         let mut call =
             client.call(GetFile { version: file.version.clone(), ..GetFile::new(file.name.clone()) });
         if range != (0..file.size) {
@@ -78,12 +94,15 @@ impl<'a> Ranges<'a> {
         let root: Option<ChunkId> = header("kepler-cid").and_then(|cid| cid.parse().ok());
         ensure!(root == Some(file.root), ReplacedVersionError(file.name.clone()));
         let left = match response.status() {
-            StatusCode::PARTIAL_CONTENT => header("content-range").and_then(parse_content_range),
+            StatusCode::PARTIAL_CONTENT => {
+                self.serves_ranges.store(true, Ordering::Relaxed);
+                header("content-range").and_then(parse_content_range)
+            }
             _ => Some(0..file.size),
         };
         let left = left.ok_or_else(|| untrusted("it has no valid Content-Range"))?;
         let node = client.nodes.current();
-        Ok(Body { client, node, response, left, unread: Bytes::new(), _admitted: admitted })
+        Ok(Body { client, node, response, left, unread: Bytes::new() })
     }
 }
 
@@ -104,7 +123,6 @@ struct Body<'a> {
     left: Range<u64>,
     /// The rest of the last piece that arrived.
     unread: Bytes,
-    _admitted: Option<SemaphorePermit<'a>>,
 }
 
 impl Body<'_> {
@@ -135,7 +153,7 @@ impl Body<'_> {
             let piece = self.client.piece(&mut self.response).await?;
             self.unread = piece.ok_or_else(|| untrusted("it is shorter than the file"))?;
             if let Some(limiter) = &self.client.limiter {
-                limiter.pace(self.unread.len()).await;
+                limiter.pace_answer(self.unread.len()).await;
             }
         }
         let length = (self.unread.len() as u64).min(end - self.left.start);

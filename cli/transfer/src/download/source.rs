@@ -99,15 +99,10 @@ impl<'a> Source<'a> {
     /// The request fails, the chunk is damaged, or the version was [replaced](ReplacedVersionError).
     pub fn leaf<'b>(&'b self, leaf: &'b Leaf, run_end: u64) -> BoxFuture<'b, Result<Chunk>> {
         Box::pin(async move {
-            let by_cid = if self.route.get() == Some(&Route::Name) {
-                None
-            } else {
-                let _admitted = self.client.admit(Some(leaf.length())).await;
-                self.by_cid(leaf.id).await?
-            };
-            let chunk = match by_cid {
+            let _admitted = self.client.admit(Some(leaf.length())).await;
+            let chunk = match self.by_cid(leaf.id).await? {
                 Some(chunk) => chunk,
-                None => verify(leaf.id, self.ranges.read(leaf.range.clone(), run_end).await?).await?,
+                None => verify(leaf.id, self.by_name(leaf.range.clone(), run_end).await?).await?,
             };
             if chunk.bytes().len() as u64 != leaf.length() {
                 return Err(untrusted(format!("chunk {} does not fit the file's manifest", leaf.id)));
@@ -122,13 +117,22 @@ impl<'a> Source<'a> {
     /// # Errors
     /// The request fails, or the version was [replaced](ReplacedVersionError).
     pub async fn unverified(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
-        self.ranges.read(range, run_end).await
+        let _admitted = self.client.admit(Some(range.end - range.start)).await;
+        self.by_name(range, run_end).await
     }
 
     /// Tells the user that the file is read without its manifest.
     pub fn warn_unverified(&self) {
         let notice = Notice::Unverified { name: self.file.name.clone(), problem: NoManifest.to_string() };
         (self.client.listener)(&notice);
+    }
+
+    async fn by_name(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
+        // Under a bandwidth limit, files take turns after each chunk. A node would close a response that waits for its turn.
+        let run_end = if self.client.limiter.is_some() { range.end } else { run_end };
+        let bytes = self.ranges.read(range, run_end).await?;
+        self.finish_pacing().await;
+        Ok(bytes)
     }
 
     /// Requests a chunk by its CID. Returns `None` if the key has to ask by name.
