@@ -18,7 +18,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_transfer::Remote;
-use kepler_transfer::download::{Leaf, NoManifest, ReplacedVersionError, Route, Source};
+use kepler_transfer::download::{Leaf, NoManifest, Route, Source};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -330,17 +330,14 @@ impl Reader {
         Ok(fetched)
     }
 
-    /// A large leaf is requested by file name even if the key may read by CID. For a CID the node hashes the chunk, which
-    /// costs more than a quorum read of the name.
     async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         let remote = Remote::listed(file);
-        let source = |route| Source::by(route, &self.client, &remote);
+        let source = Source::by(self.route, &self.client, &remote);
         let id = match key {
             Key::Chunk(id) => id,
             Key::Window(..) => return self.unverified(file, place).await.map(FetchedBytes::Window),
         };
         if id.codec() == Codec::DagPb {
-            let source = source(self.route);
             return match source.manifest_node(id, place.start).await {
                 Err(error) if error.is::<NoManifest>() => {
                     source.warn_unverified();
@@ -350,15 +347,10 @@ impl Reader {
             };
         }
         let leaf = Leaf { id, range: place };
-        let first_route = if leaf.length() > SMALL_BYTES { Route::Name } else { self.route };
-        let mut chunk = source(first_route).leaf(&leaf, leaf.range.end).await;
-        // A version that was replaced may be forgotten while its chunks are still there.
-        let is_refused =
-            chunk.as_ref().is_err_and(|error| error.is::<ReplacedVersionError>() || error.status().is_some());
-        if is_refused && first_route != self.route {
-            chunk = source(self.route).leaf(&leaf, leaf.range.end).await;
-        }
-        if chunk.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Untrusted(_)))) {
+        let chunk = source.leaf(&leaf, leaf.range.end).await;
+        let is_invalid =
+            chunk.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Untrusted(_))));
+        if is_invalid || source.has_seen_damage() {
             self.suspect.lock().insert(file.cid, ());
         }
         chunk.map(FetchedBytes::Chunk)

@@ -26,6 +26,11 @@ pub enum Notice {
         /// Why the manifest is not available.
         problem: String,
     },
+    /// A chunk did not match its CID, and a second request brought the right bytes.
+    #[error(
+        "a part of {name} arrived damaged and was fetched again: if this repeats, run `kepler verify --all`"
+    )]
+    Refetched { name: Name },
     /// The login's file could not be updated.
     #[error("the current addresses of the cluster are not saved: {problem}")]
     UnsavedAddresses { problem: String },

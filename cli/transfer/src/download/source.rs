@@ -1,23 +1,30 @@
 //! The one source of a stored file's chunks. Every chunk that it returns is verified against its CID.
 //!
-//! A key that may read the whole store asks for chunks by their CIDs. Any other key asks by the file's name: for manifest
-//! nodes with the parameter `file`, and for leaves with `Range`.
+//! The leaves of a large file are requested by its name, with `Range`, because a node then checks only their CRCs. If that
+//! fails, the leaf is requested by its CID: the node then hashes it, and replaces a wrong piece. Small files and manifest nodes
+//! are requested by CID at once, which saves the node a quorum read of the name.
+//!
+//! A key that may not read the whole store always asks by name, for manifest nodes with the parameter `file`.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Result;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kepler_protocol::api::endpoint::{GetChunk, StatFile};
-use kepler_protocol::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
+use kepler_protocol::chunk::{Chunk, ChunkId, Codec, Corrupt, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::Builder;
-use kepler_requests::{Client, ErrorExt as _, Notice};
+use kepler_requests::{Client, ErrorExt as _, Failure, Notice};
 
 use super::ranges::Ranges;
 use super::{ReplacedVersionError, untrusted};
 use crate::hashing;
 use crate::remote::Remote;
+
+/// The size of the largest file that is requested by CID first, in bytes.
+const SMALL_FILE_BYTES: u64 = 256 << 10;
 
 /// A chunk of a file's content.
 #[derive(Clone, Debug)]
@@ -40,12 +47,12 @@ impl Leaf {
 #[error("the node is too old to give this key the checksums of this version: upgrade the node")]
 pub struct NoManifest;
 
-/// How chunks are requested.
+/// How a key may request chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// By their CIDs, which takes the permission to read everything.
+    /// Also by their CIDs, which takes the permission to read everything.
     Cid,
-    /// By the name of their file.
+    /// Only by the name of their file.
     Name,
 }
 
@@ -55,18 +62,25 @@ pub struct Source<'a> {
     /// The cluster.
     pub client: &'a Client,
     pub file: &'a Remote,
-    /// Decided by the answer to the first request, which is for the root.
+    /// Decided by the answer to the first request by CID, which is for the root.
     route: Arc<OnceLock<Route>>,
     ranges: Arc<Ranges<'a>>,
+    has_seen_damage: Arc<AtomicBool>,
 }
 
 impl<'a> Source<'a> {
     /// A source that finds out by itself what the key may request.
     pub fn new(client: &'a Client, file: &'a Remote) -> Self {
-        Self { client, file, route: Arc::default(), ranges: Arc::new(Ranges::new(client, file)) }
+        Self {
+            client,
+            file,
+            route: Arc::default(),
+            ranges: Arc::new(Ranges::new(client, file)),
+            has_seen_damage: Arc::default(),
+        }
     }
 
-    /// A source that uses one route.
+    /// A source for a key whose permission is known.
     pub fn by(route: Route, client: &'a Client, file: &'a Remote) -> Self {
         Self { route: Arc::new(route.into()), ..Self::new(client, file) }
     }
@@ -100,10 +114,7 @@ impl<'a> Source<'a> {
     pub fn leaf<'b>(&'b self, leaf: &'b Leaf, run_end: u64) -> BoxFuture<'b, Result<Chunk>> {
         Box::pin(async move {
             let _admitted = self.client.admit(Some(leaf.length())).await;
-            let chunk = match self.by_cid(leaf.id).await? {
-                Some(chunk) => chunk,
-                None => verify(leaf.id, self.by_name(leaf.range.clone(), run_end).await?).await?,
-            };
+            let chunk = self.fetch_leaf(leaf, run_end).await?;
             if chunk.bytes().len() as u64 != leaf.length() {
                 return Err(untrusted(format!("chunk {} does not fit the file's manifest", leaf.id)));
             }
@@ -125,6 +136,43 @@ impl<'a> Source<'a> {
     pub fn warn_unverified(&self) {
         let notice = Notice::Unverified { name: self.file.name.clone(), problem: NoManifest.to_string() };
         (self.client.listener)(&notice);
+    }
+
+    /// Whether a leaf has arrived damaged by name, even if it was then fetched again.
+    pub fn has_seen_damage(&self) -> bool {
+        self.has_seen_damage.load(Ordering::Relaxed)
+    }
+
+    async fn fetch_leaf(&self, leaf: &Leaf, run_end: u64) -> Result<Chunk> {
+        if self.file.size <= SMALL_FILE_BYTES
+            && let Some(chunk) = self.by_cid(leaf.id).await?
+        {
+            return Ok(chunk);
+        }
+        let bytes = match self.by_name(leaf.range.clone(), run_end).await {
+            Ok(bytes) => bytes,
+            // Every node has been tried.
+            Err(error) if matches!(error.failure(), Some(Failure::Unreachable { .. })) => return Err(error),
+            // A version that was replaced or moved may be forgotten while its chunks are still there.
+            Err(error) => return self.by_cid(leaf.id).await?.ok_or(error),
+        };
+        match hashing::verify(leaf.id, bytes).await? {
+            Ok(chunk) => Ok(chunk),
+            Err(corrupt) => self.refetch(leaf.id, corrupt).await,
+        }
+    }
+
+    async fn refetch(&self, id: ChunkId, corrupt: Corrupt) -> Result<Chunk> {
+        let is_first_damage = !self.has_seen_damage.swap(true, Ordering::Relaxed);
+        let Some(chunk) = self.by_cid(id).await? else {
+            return Err(untrusted(format!(
+                "{corrupt} (if this repeats, have an admin run `kepler verify --all`)"
+            )));
+        };
+        if is_first_damage {
+            (self.client.listener)(&Notice::Refetched { name: self.file.name.clone() });
+        }
+        Ok(chunk)
     }
 
     async fn by_name(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
