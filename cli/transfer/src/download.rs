@@ -16,9 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use futures::future::{BoxFuture, ready};
-use futures::stream::FuturesOrdered;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::future::ready;
 use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::holes::Holes;
@@ -28,10 +26,8 @@ use tokio::task::spawn_blocking;
 
 pub use self::manifest::Manifest;
 pub use self::source::{Leaf, NoManifest, Route, Source};
+use crate::read_ahead::ReadAhead;
 use crate::remote::Remote;
-
-/// How many chunks of a file are requested at the same time.
-const IN_FLIGHT: usize = 4;
 
 #[derive(Clone, Default)]
 pub struct Options {
@@ -70,7 +66,9 @@ pub struct Download<'a> {
     manifest: Option<Manifest<'a>>,
     options: Options,
     similar_length: u64,
-    ahead: FuturesOrdered<BoxFuture<'a, Result<DownloadItem>>>,
+    ahead: ReadAhead<'a, Result<DownloadItem>>,
+    /// The next leaf, if it waits for memory.
+    waiting: Option<Leaf>,
 }
 
 impl<'a> Download<'a> {
@@ -86,7 +84,14 @@ impl<'a> Download<'a> {
         let similar_length =
             options.similar.as_ref().and_then(|file| file.metadata().ok()).map_or(0, |it| it.len());
         let manifest = Some(Manifest::new(source, start)?);
-        Ok(Self { source: source.clone(), manifest, options, similar_length, ahead: FuturesOrdered::new() })
+        Ok(Self {
+            source: source.clone(),
+            manifest,
+            options,
+            similar_length,
+            ahead: ReadAhead::new(),
+            waiting: None,
+        })
     }
 
     /// The next piece, or `None` at the end of the file.
@@ -94,17 +99,12 @@ impl<'a> Download<'a> {
     /// # Errors
     /// As [`Source::leaf`] and [`Source::manifest_node`].
     pub async fn next_piece(&mut self) -> Result<Option<DownloadItem>> {
-        while self.ahead.len() < IN_FLIGHT
-            && let Some(mut manifest) = self.manifest.take()
-        {
-            match self.request_next(&mut manifest).await {
-                Ok(true) => self.manifest = Some(manifest),
-                Ok(false) => {}
-                // The leaves before the failure are delivered first, so that a later download can resume behind them.
-                Err(error) => self.ahead.push_back(ready(Err(error)).boxed()),
-            }
+        // The leaves before a failure are delivered first, so that a later download can resume behind them.
+        if let Err(error) = self.read_ahead().await {
+            self.manifest = None;
+            self.ahead.push(ready(Err(error)));
         }
-        let piece = self.ahead.next().await.transpose()?;
+        let piece = self.ahead.pop().await.transpose()?;
         if let Some(DownloadItem::Lost(range)) = &piece
             && *range == (0..self.source.file.size)
         {
@@ -135,21 +135,34 @@ impl<'a> Download<'a> {
         Ok(holes)
     }
 
-    /// Takes one step in the manifest, and queues its piece. Returns false at the end.
-    async fn request_next(&mut self, manifest: &mut Manifest<'a>) -> Result<bool> {
-        match manifest.next_leaf().await {
-            Ok(Some(leaf)) => self.request_leaf(leaf).await?,
-            Ok(None) => return Ok(false),
-            Err(error) if error.is::<NoManifest>() && manifest.offset() == 0 => {
-                manifest.guess(self.options.needs_proof).await?;
+    /// Queues the next pieces, as far as the memory allows.
+    async fn read_ahead(&mut self) -> Result<()> {
+        while let Some(manifest) = &mut self.manifest {
+            let next = match self.waiting.take() {
+                Some(leaf) => Ok(Some(leaf)),
+                None => manifest.next_leaf().await,
+            };
+            match next {
+                Ok(Some(leaf)) => {
+                    if !self.ahead.try_reserve(leaf.length()) {
+                        self.waiting = Some(leaf);
+                        break;
+                    }
+                    self.request_leaf(leaf).await?;
+                }
+                Ok(None) => self.manifest = None,
+                Err(error) if error.is::<NoManifest>() && manifest.offset() == 0 => {
+                    manifest.guess(self.options.needs_proof).await?;
+                }
+                Err(error) if self.options.salvage && lacks_chunk(&error) => {
+                    let lost = manifest.skip_lost_node().await?;
+                    self.ahead.push(ready(Ok(DownloadItem::Lost(lost))));
+                    break;
+                }
+                Err(error) => return Err(error),
             }
-            Err(error) if self.options.salvage && lacks_chunk(&error) => {
-                let lost = manifest.skip_lost_node().await?;
-                self.ahead.push_back(ready(Ok(DownloadItem::Lost(lost))).boxed());
-            }
-            Err(error) => return Err(error),
         }
-        Ok(true)
+        Ok(())
     }
 
     async fn request_leaf(&mut self, leaf: Leaf) -> Result<()> {
@@ -159,7 +172,7 @@ impl<'a> Download<'a> {
         {
             let wanted = leaf.clone();
             if let Some(chunk) = spawn_blocking(move || read_leaf(&similar, &wanted)).await? {
-                self.ahead.push_back(ready(Ok(DownloadItem::Chunk(chunk))).boxed());
+                self.ahead.push(ready(Ok(DownloadItem::Chunk(chunk))));
                 return Ok(());
             }
             // The local file may have the next leaf.
@@ -167,12 +180,12 @@ impl<'a> Download<'a> {
         }
         let source = self.source.clone();
         let salvage = self.options.salvage;
-        self.ahead.push_back(Box::pin(async move {
+        self.ahead.push(async move {
             match source.leaf(&leaf, run_end).await {
                 Err(error) if salvage && lacks_chunk(&error) => Ok(DownloadItem::Lost(leaf.range)),
                 chunk => chunk.map(DownloadItem::Chunk),
             }
-        }));
+        });
         Ok(())
     }
 }

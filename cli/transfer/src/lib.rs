@@ -5,7 +5,7 @@
 //! | [`upload`] | a file's way to a node |
 //! | [`attempts`], [`strays`] | whether a write happened, after its answer was lost; recognizing one that surfaces later |
 //! | [`download`] | a file's way back, each chunk verified |
-//! | `hashing` | the threads that verify chunks |
+//! | `hashing`, `read_ahead` | the threads and the memory for verifying chunks |
 //! | [`stage`] | the partial file that a download resumes, and its final name |
 //! | `remote` | [`Remote`]: a version of a stored file, and its lookup |
 //! | [`compare`] | which chunks a local file shares with a stored one |
@@ -16,6 +16,7 @@ pub mod attempts;
 pub mod compare;
 pub mod download;
 mod hashing;
+mod read_ahead;
 mod remote;
 pub mod stage;
 pub mod strays;
