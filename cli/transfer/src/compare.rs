@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::ops::Range;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
@@ -9,7 +10,9 @@ use kepler_protocol::manifest::Builder;
 use kepler_requests::Client;
 use tokio::task::spawn_blocking;
 
-use crate::download::{Leaf, Manifest, NoManifest, ReplacedVersionError, Source};
+use crate::download::{Leaf, Manifest, NoManifest, ReplacedVersionError, Source, read_bytes};
+use crate::hashing::verify;
+use crate::read_ahead::ReadAhead;
 use crate::remote::Remote;
 
 /// The chunks that are hashed at once, each in a thread.
@@ -43,23 +46,35 @@ pub async fn is_same(client: &Client, file: &Remote, length: u64, bytes: impl Re
 /// How many of the first `length` local `bytes` are whole leaves of the stored file.
 pub(crate) async fn shared_prefix(source: &Source<'_>, length: u64, mut bytes: impl Read) -> Result<u64> {
     let mut manifest = Manifest::new(source, 0)?;
+    let mut ahead = ReadAhead::new();
     let mut shared = 0;
-    while shared < length {
-        let next = match manifest.next_leaf().await {
-            Err(error) if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() => None,
-            next => next?,
-        };
-        let Some(leaf) = next.filter(|leaf| leaf.range.end <= length) else { break };
-        let mut local = vec![0; usize::try_from(leaf.length())?];
-        bytes.read_exact(&mut local).context("read the local file")?;
+    let mut next = next_leaf_within(&mut manifest, 0..length).await?;
+    loop {
+        while let Some(leaf) = next.take_if(|leaf| ahead.try_reserve(leaf.length())) {
+            let local = read_bytes(&mut bytes, leaf.length()).context("read the local file")?;
+            ahead.push(verify(leaf.id, local));
+            next = next_leaf_within(&mut manifest, leaf.range.end..length).await?;
+            // Most files that differ do so in their first leaf.
+            if shared == 0 {
+                break;
+            }
+        }
         // Lets other transfers run between two chunks.
         tokio::task::yield_now().await;
-        if !leaf.id.matches(&local) {
-            break;
-        }
-        shared = leaf.range.end;
+        let Some(Ok(chunk)) = ahead.pop().await.transpose()? else { return Ok(shared) };
+        shared += chunk.bytes().len() as u64;
     }
-    Ok(shared)
+}
+
+/// The next leaf, if it is known and lies within the `unread` local bytes.
+async fn next_leaf_within(manifest: &mut Manifest<'_>, unread: Range<u64>) -> Result<Option<Leaf>> {
+    if unread.is_empty() {
+        return Ok(None);
+    }
+    match manifest.next_leaf().await {
+        Err(error) if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() => Ok(None),
+        next => Ok(next?.filter(|leaf| leaf.range.end <= unread.end)),
+    }
 }
 
 /// Goes through the leaves of a stored file, and tells for each whether a local file has it at the same offset.

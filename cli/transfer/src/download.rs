@@ -11,11 +11,12 @@ mod ranges;
 mod source;
 
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::io::{self, Read, Seek as _, SeekFrom, Write};
 use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use bytes::Bytes;
 use futures::future::ready;
 use indicatif::ProgressBar;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
@@ -198,10 +199,16 @@ pub fn lacks_chunk(error: &anyhow::Error) -> bool {
 
 /// The leaf, if a local file has it at the same offset. A file that cannot be read has none.
 fn read_leaf(mut file: &File, leaf: &Leaf) -> Option<Chunk> {
-    let mut bytes = vec![0; usize::try_from(leaf.length()).ok()?];
     file.seek(SeekFrom::Start(leaf.range.start)).ok()?;
-    file.read_exact(&mut bytes).ok()?;
-    Chunk::verify(leaf.id, bytes.into()).ok()
+    Chunk::verify(leaf.id, read_bytes(file, leaf.length()).ok()?).ok()
+}
+
+/// Like `read_exact`, without zeroing a buffer first.
+pub(crate) fn read_bytes(source: impl Read, length: u64) -> Result<Bytes> {
+    let mut bytes = Vec::with_capacity(usize::try_from(length)?);
+    source.take(length).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() as u64 == length, io::Error::from(io::ErrorKind::UnexpectedEof));
+    Ok(bytes.into())
 }
 
 fn untrusted(why: impl ToString) -> anyhow::Error {
