@@ -3,6 +3,7 @@
 //! An interrupted download leaves its partial file, and the next download of the same content resumes it.
 
 mod sparse;
+mod write_behind;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, TryLockError};
@@ -24,9 +25,13 @@ use tokio::task::spawn_blocking;
 use unicode_normalization::UnicodeNormalization as _;
 
 use self::sparse::Sparse;
+use self::write_behind::WriteBehind;
 use crate::compare::shared_prefix;
 use crate::download::{Download, Options, Source, lacks_chunk};
 use crate::remote::Remote;
+
+/// A download up to this size, in bytes, stays in the page cache.
+const MAX_CACHED_BYTES: u64 = 1 << 20;
 
 /// Where a download goes, and what it looks like there.
 #[derive(Clone, Copy)]
@@ -102,8 +107,10 @@ pub async fn stage<'a>(
     local.set_len(resumed)?;
     bar.inc(resumed);
     let mut sparse = Sparse::new(&local, resumed);
-    let copied = async { Download::new(&source, resumed, options)?.copy_to(&mut sparse, bar).await };
-    let holes = match copied.await {
+    let mut writer = WriteBehind::new(&mut sparse, &local);
+    let copied = async { Download::new(&source, resumed, options)?.copy_to(&mut writer, bar).await }.await;
+    writer.finish().await?;
+    let holes = match copied {
         Ok(holes) => holes,
         Err(error) => {
             let kept = sparse.flush().map_or(0, |()| sparse.position);
@@ -116,9 +123,19 @@ pub async fn stage<'a>(
         }
     };
     let has_mode = restore(&local, mode, mtime)?;
+    let size = file.size;
     // If the file got its name first, a power cut could leave that name empty. Concurrent flushes share the disk's commits.
-    let local = spawn_blocking(move || flush::file(&local).map(|()| local)).await?.context("flush")?;
+    let local =
+        spawn_blocking(move || flush_download(&local, size).map(|()| local)).await?.context("flush")?;
     Ok(StagedDownload { folder, partial, _turn: turn, file: local, resumed, holes, has_mode })
+}
+
+fn flush_download(file: &File, size: u64) -> io::Result<()> {
+    flush::file(file)?;
+    if size > MAX_CACHED_BYTES {
+        flush::release_pages(file);
+    }
+    Ok(())
 }
 
 /// Whether a name is that of a partial file.

@@ -17,6 +17,17 @@ pub fn file(file: &File) -> io::Result<()> {
     unless_unsupported(rustix::io::retry_on_intr(|| rustix::fs::fsync(file)))
 }
 
+/// Starts to write a file's changed pages, and frees those that are written. It may block, and makes nothing durable.
+#[cfg(target_os = "linux")]
+pub fn release_pages(file: &File) {
+    // It is only advice. The next flush reports a write that has failed.
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+}
+
+/// Only Linux has such a call.
+#[cfg(not(target_os = "linux"))]
+pub const fn release_pages(_: &File) {}
+
 /// Flushes the file or folder at `path`, if there still is one that this user may read. A link is flushed with its folder.
 ///
 /// # Errors

@@ -11,6 +11,9 @@ pub fn file(file: &File) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Only Linux has such a call.
+pub const fn release_pages(_: &File) {}
+
 /// A flush needs write access. A file that is read-only or locked by another program is left to the system.
 pub fn path(path: &Path) -> io::Result<()> {
     if !path.symlink_metadata().is_ok_and(|found| found.is_file()) {
