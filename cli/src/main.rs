@@ -32,6 +32,10 @@ async fn run() -> ExitCode {
         Ok(args) => args,
         Err(error) => return usage(&error, is_json),
     };
+    // The threads of a mount would compete for one heap.
+    if !matches!(args.command, args::Command::Mount(_)) {
+        kepler_local::platform::memory::reuse_large_buffers();
+    }
     let output = output::Output::new(args.json);
     match command::run(args, &output).await {
         Ok(()) => ExitCode::SUCCESS,
