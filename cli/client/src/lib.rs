@@ -218,7 +218,8 @@ impl Client {
         let mode = meta.mode.or(existing.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
         let target = Target { folder: &folder, base, mode, mtime: meta.mtime };
         let options = Options { similar: folder.read(base).ok().map(Arc::new), ..strict() };
-        let staged = stage(&self.0, &file, target, options, &ProgressBar::hidden()).await?;
+        let source = download::Source::new(&self.0, &file);
+        let staged = stage(&source, target, options, &ProgressBar::hidden()).await?;
         staged.publish(base, true).with_context(|| format!("rename to {}", path.display()))?;
         let flushed = tokio::task::spawn_blocking(move || {
             flush::path(&parent).and_then(|()| flush::drive_cache(&parent))

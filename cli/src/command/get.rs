@@ -365,7 +365,8 @@ impl Fetcher<'_> {
         let similar = if old.is_some() { self.earlier_version(remote, &folder, base).await } else { None };
         let options = Options { similar, ..self.options.clone() };
         let staging = stage::Target { folder: &folder, base, mode, mtime };
-        let fetched = stage(client, remote, staging, options, bar).await.map_err(damaged::advise)?;
+        let source = Source::new(client, remote);
+        let fetched = stage(&source, staging, options, bar).await.map_err(damaged::advise)?;
         if !fetched.has_mode {
             warnings.add(Warning::ModeNotSet, &what);
         }

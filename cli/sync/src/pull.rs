@@ -27,7 +27,7 @@ use kepler_requests::Client;
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::Options;
+use kepler_transfer::download::{Options, Source};
 use kepler_transfer::stage::{Target, is_partial, stage, sweep};
 
 use super::Change;
@@ -246,7 +246,7 @@ impl<'a> Pull<'a> {
             let similar = replaced.and_then(|_| folder.read(base).ok()).map(Arc::new);
             let options = Options { similar: similar.clone(), ..Options::default() };
             let target = Target { folder, base, mode, mtime: item.mtime };
-            let fetched = stage(self.client, &remote, target, options, &self.bar).await;
+            let fetched = stage(&Source::new(self.client, &remote), target, options, &self.bar).await;
             let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
             // Windows replaces no file that is open, so it is closed here.
             if let Some(old) = similar {

@@ -19,7 +19,6 @@ use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::Time;
 use kepler_protocol::holes::Holes;
-use kepler_requests::Client;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::spawn_blocking;
 use unicode_normalization::UnicodeNormalization as _;
@@ -28,7 +27,6 @@ use self::sparse::Sparse;
 use self::write_behind::WriteBehind;
 use crate::compare::shared_prefix;
 use crate::download::{Download, Options, Source, lacks_chunk};
-use crate::remote::Remote;
 
 /// A download up to this size, in bytes, stays in the page cache.
 const MAX_CACHED_BYTES: u64 = 1 << 20;
@@ -80,18 +78,18 @@ impl StagedDownload<'_> {
     }
 }
 
-/// Downloads `file` into a partial file beside its target, or resumes that. Then sets its mode and time, and flushes it.
+/// Downloads a file into a partial file beside its target, or resumes that. Then sets its mode and time, and flushes it.
 ///
 /// # Errors
 /// As [`Download::next_piece`], or the disk fails. The verified part stays for the next attempt.
 pub async fn stage<'a>(
-    client: &Client,
-    file: &Remote,
+    source: &Source<'_>,
     target: Target<'a>,
     options: Options,
     bar: &ProgressBar,
 ) -> Result<StagedDownload<'a>> {
     let Target { folder, base, mode, mtime } = target;
+    let file = source.file;
     let partial = partial(base, file.root);
     let turn = take_turn(&partial).await;
     let local = folder.own_file(&partial, partial_mode(mode));
@@ -99,8 +97,7 @@ pub async fn stage<'a>(
     if let Err(TryLockError::WouldBlock) = local.try_lock() {
         bail!("another kepler process is downloading {}: wait for it to finish", base.display());
     }
-    let source = Source::new(client, file);
-    let resumed = match shared_prefix(&source, local.metadata()?.len(), &local).await {
+    let resumed = match shared_prefix(source, local.metadata()?.len(), &local).await {
         Err(error) if options.salvage && lacks_chunk(&error) => 0,
         resumed => resumed?,
     };
@@ -108,7 +105,7 @@ pub async fn stage<'a>(
     bar.inc(resumed);
     let mut sparse = Sparse::new(&local, resumed);
     let mut writer = WriteBehind::new(&mut sparse, &local);
-    let copied = async { Download::new(&source, resumed, options)?.copy_to(&mut writer, bar).await }.await;
+    let copied = async { Download::new(source, resumed, options)?.copy_to(&mut writer, bar).await }.await;
     writer.finish().await?;
     let holes = match copied {
         Ok(holes) => holes,

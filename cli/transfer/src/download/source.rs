@@ -65,6 +65,8 @@ pub struct Source<'a> {
     /// Decided by the answer to the first request by CID, which is for the root.
     route: Arc<OnceLock<Route>>,
     ranges: Arc<Ranges<'a>>,
+    /// The root of the manifest, which every walk begins with.
+    root: Arc<OnceLock<Chunk>>,
     has_seen_damage: Arc<AtomicBool>,
 }
 
@@ -76,6 +78,7 @@ impl<'a> Source<'a> {
             file,
             route: Arc::default(),
             ranges: Arc::new(Ranges::new(client, file)),
+            root: Arc::default(),
             has_seen_damage: Arc::default(),
         }
     }
@@ -91,19 +94,29 @@ impl<'a> Source<'a> {
     /// The request fails, the chunk is damaged, the version was [replaced](ReplacedVersionError), or the node has [`NoManifest`].
     pub fn manifest_node(&self, id: ChunkId, offset: u64) -> BoxFuture<'_, Result<Chunk>> {
         Box::pin(async move {
-            if let Some(node) = self.by_cid(id).await? {
-                return Ok(node);
+            if id != self.file.root {
+                return self.fetch_manifest_node(id, offset).await;
             }
-            let file = Some(self.file.name.clone());
-            let request =
-                GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
-            match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
-                Ok((_, bytes)) => verify(id, bytes).await,
-                // An older node does not know these parameters.
-                Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
-                Err(error) => Err(ReplacedVersionError::explain(self.file, error)),
+            if let Some(root) = self.root.get() {
+                return Ok(root.clone());
             }
+            let root = self.fetch_manifest_node(id, offset).await?;
+            Ok(self.root.get_or_init(|| root).clone())
         })
+    }
+
+    async fn fetch_manifest_node(&self, id: ChunkId, offset: u64) -> Result<Chunk> {
+        if let Some(node) = self.by_cid(id).await? {
+            return Ok(node);
+        }
+        let file = Some(self.file.name.clone());
+        let request = GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
+        match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
+            Ok((_, bytes)) => verify(id, bytes).await,
+            // An older node does not know these parameters.
+            Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
+            Err(error) => Err(ReplacedVersionError::explain(self.file, error)),
+        }
     }
 
     /// A leaf of the file. The caller will also want the leaves up to the byte `run_end`, in order, so one response may serve

@@ -179,7 +179,8 @@ impl Receiver<'_> {
         let target = Target { folder: &staged.folder, base: &staged.name, mode, mtime };
         let options =
             Options { similar: self.similar_file(entry, stored.root)?.map(Arc::new), ..Options::default() };
-        match stage(self.client, &stored, target, options, self.bar).await {
+        let source = Source::new(self.client, &stored);
+        match stage(&source, target, options, self.bar).await {
             Ok(fetched) => fetched.publish(&staged.name, true)?,
             Err(error) => {
                 // Only an outage leaves a part to resume from. On a full disk it would block smaller files.
@@ -188,19 +189,20 @@ impl Receiver<'_> {
             }
         }
         flush::drive_cache(&self.disk.home.path(INCOMING))?;
-        self.note_alias(&stored, &staged).await?;
+        self.note_alias(&source, &staged).await?;
         Ok(staged)
     }
 
     /// Hashes a download that the store has cut otherwise than a scan would, so that a later scan recognizes it.
-    async fn note_alias(&self, stored: &kepler_transfer::Remote, staged: &Place) -> Result<()> {
+    async fn note_alias(&self, source: &Source<'_>, staged: &Place) -> Result<()> {
         let state = self.disk.state;
         let chunk_bytes = state.chunk_bytes()?;
         // Without the manifest, the hash tells as well.
-        if has_even_chunks(self.client, stored, chunk_bytes).await.unwrap_or(false) {
+        if has_even_chunks(source, chunk_bytes).await.unwrap_or(false) {
             return Ok(());
         }
-        state.note_alias(hashing::hash(&staged.path, &staged.metadata()?, chunk_bytes).await?, stored.root)
+        let local_cid = hashing::hash(&staged.path, &staged.metadata()?, chunk_bytes).await?;
+        state.note_alias(local_cid, source.file.root)
     }
 
     /// The stored version of an entry, if it is a regular file.
@@ -251,14 +253,10 @@ fn is_full(error: &anyhow::Error) -> bool {
 }
 
 /// Whether all chunks of a stored file but the last have `chunk_bytes`, and the last has no more.
-async fn has_even_chunks(
-    client: &Client,
-    stored: &kepler_transfer::Remote,
-    chunk_bytes: u64,
-) -> Result<bool> {
-    let mut manifest = Manifest::new(&Source::new(client, stored), 0)?;
+async fn has_even_chunks(source: &Source<'_>, chunk_bytes: u64) -> Result<bool> {
+    let mut manifest = Manifest::new(source, 0)?;
     while let Some(leaf) = manifest.next_leaf().await? {
-        if leaf.length() != chunk_bytes.min(stored.size - leaf.range.start) {
+        if leaf.length() != chunk_bytes.min(source.file.size - leaf.range.start) {
             return Ok(false);
         }
     }
