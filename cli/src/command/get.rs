@@ -28,13 +28,13 @@ use kepler_protocol::file_meta::{FileMeta, Kind};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_folder, in_store, no_such, parse};
 use kepler_requests::step::FileStep;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::Confirm;
 use kepler_terminal::output::{Output, is_terminal, literal, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::compare::is_same;
-use kepler_transfer::download::{Download, Options, Source};
+use kepler_transfer::download::{Download, Options, ReplacedVersionError, Source};
 use kepler_transfer::stage::{self, stage, sweep};
 use kepler_transfer::{REUSED_ABOVE, Remote, TRANSFERS, look_up};
 use serde::Serialize;
@@ -311,6 +311,13 @@ struct Fetcher<'a> {
 
 impl Fetcher<'_> {
     async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<GetOutcome> {
+        // A new file needs no lookup, unless its listed version is gone. Salvaging would take that for damage.
+        if part == Part::New && !self.options.salvage {
+            match self.to_disk(&Remote::listed(file), target.clone(), part).await {
+                Err(error) if error.is::<ReplacedVersionError>() || error.status() == Some(404) => {}
+                outcome => return outcome,
+            }
+        }
         // A listing of the past has found the version already; a current file may have changed since.
         let version = self.client.as_of.is_some().then(|| file.etag.trim_matches('"'));
         let remote = look_up_file(self.client, &file.name, version).await?;
