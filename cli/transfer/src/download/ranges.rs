@@ -13,6 +13,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use reqwest::{Response, StatusCode};
 use tokio::sync::Mutex;
+use tokio::task::coop::unconstrained;
 
 use super::{ReplacedVersionError, lacks_chunk, untrusted};
 use crate::remote::Remote;
@@ -34,7 +35,8 @@ impl<'a> Ranges<'a> {
 
     /// Reads `range`, which has at most the size of a chunk. A new request asks for the bytes up to `run_end`.
     pub async fn read(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
-        let mut open = self.open.lock().await;
+        // If Tokio made reads yield before they queue, they could come back in another order.
+        let mut open = unconstrained(self.open.lock()).await;
         if open.is_none() && run_end == range.end && self.serves_ranges.load(Ordering::Relaxed) {
             // No other read can share this response, so none has to wait for it.
             drop(open);
