@@ -81,13 +81,14 @@ impl Scan<'_> {
         let transaction = state.begin()?;
         let mut began = Instant::now();
         let mut unflushed = UnflushedPaths::new(root);
+        let abilities = Abilities::of(state)?;
         while let Some(item) = items.recv().await {
             if item.kind == Kind::Folder && config.watches {
                 self.watch(&item, listed_after);
             }
             if item.kind != Kind::Skipped(SkipReason::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
-                self.visit(&item, &mut unflushed).await?;
+                self.visit(&item, &abilities, &mut unflushed).await?;
             }
             if began.elapsed() > COMMIT_EVERY || unflushed.is_full() {
                 unflushed.flush()?;
@@ -148,7 +149,12 @@ impl Scan<'_> {
         }
     }
 
-    async fn visit(&mut self, item: &Item, unflushed: &mut UnflushedPaths) -> Result<()> {
+    async fn visit(
+        &mut self,
+        item: &Item,
+        abilities: &Abilities,
+        unflushed: &mut UnflushedPaths,
+    ) -> Result<()> {
         let path = item.name();
         let (list, why) = match (&item.kind, item.text().and_then(|path| self.config.name(path))) {
             (Kind::Unreadable(why), _) if item.path.is_empty() => {
@@ -173,7 +179,7 @@ impl Scan<'_> {
             (_, Ok(_)) => match self.read(&path).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(local)) => {
-                    let local = Abilities::of(self.state)?.mask(local);
+                    let local = abilities.mask(local);
                     unflushed.add(&names::below(self.root, path.as_bytes())?);
                     return self.state.update(&path, |entry| entry.note_scan(Some(local)));
                 }
