@@ -6,6 +6,7 @@
 //! The call goes over IPv4 wherever it can. Over IPv6, some providers delete the name's IPv4 address.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use kepler_records::dynamic_dns::{AcceptedUpdate, UpdateFailure};
 use kepler_types::node_id::NodeId;
@@ -51,6 +52,10 @@ const ERRORS: &[&str] = &[
     "unauthorized",
     "unknown",
 ];
+
+/// The errors by which the dyndns2 protocol reports an outage, and the pause that No-IP requires after one.
+const OUTAGES: &[&str] = &["911", "dnserr"];
+const OUTAGE_PAUSE: Duration = Duration::from_mins(30);
 
 /// The first words of lines that report a success.
 const SUCCESSES: &[&str] = &["good", "noerror", "ok", "success", "updated"];
@@ -107,11 +112,16 @@ pub async fn update(url: &str, bind: IpAddr) -> Result<AcceptedUpdate, UpdateFai
 
     let meaning = meaning(&reply.body, &url);
     let is_refusal = meaning == ProviderVerdict::Refused || matches!(reply.status.as_u16(), 401 | 403);
+    let pause = required_pause(reply.status.as_u16(), &reply.body, &url);
+    let rejected = |mut error: DeliveryFailure| {
+        error.retry_after = error.retry_after.max(pause);
+        failure(error, is_refusal)
+    };
     if reply.is_success() && meaning >= ProviderVerdict::Failed {
         let error = reply.failure("the provider did not accept the update".to_owned(), &url);
-        return Err(failure(error, is_refusal));
+        return Err(rejected(error));
     }
-    reply.verdict(&url).map_err(|error| failure(error, is_refusal))?;
+    reply.verdict(&url).map_err(rejected)?;
     let doubt = if !serves(bind, first) {
         Some(format!(
             "the provider was called over {family}, which the node does not serve: set HTTP_BIND_ADDR=::"
@@ -169,6 +179,19 @@ fn failure(DeliveryFailure { reason, retry_after }: DeliveryFailure, is_refusal:
     UpdateFailure { reason, is_refusal, retry_after_secs: retry_after.unwrap_or_default().as_secs() }
 }
 
+/// The pause that an answer demands without a `Retry-After`. No-IP also reports an outage by the status 500.
+fn required_pause(status: u16, body: &str, url: &Url) -> Option<Duration> {
+    let text = without_markup(&body.to_lowercase());
+    let names_outage = text.lines().any(|line| OUTAGES.contains(&first_word(line)));
+    let is_no_ip = url.domain().is_some_and(|domain| domain.ends_with(".no-ip.com"));
+    (names_outage || is_no_ip && status == 500).then_some(OUTAGE_PAUSE)
+}
+
+fn first_word(line: &str) -> &str {
+    let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.find(|word| !word.is_empty()).unwrap_or_default()
+}
+
 fn meaning(body: &str, url: &Url) -> ProviderVerdict {
     let body = body.to_lowercase();
     if let Ok(json @ Value::Object(_)) = serde_json::from_str(&body) {
@@ -209,8 +232,7 @@ fn meaning_of_json(json: &Value) -> ProviderVerdict {
 }
 
 fn meaning_of_line(line: &str) -> ProviderVerdict {
-    let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
-    match words.find(|word| !word.is_empty()).unwrap_or_default() {
+    match first_word(line) {
         word if REFUSALS.contains(&word) => ProviderVerdict::Refused,
         // Before the errors, because FreeDNS calls an unchanged address one.
         _ if SUCCESS_PHRASES.iter().any(|phrase| line.contains(phrase)) => ProviderVerdict::Updated,
@@ -263,6 +285,17 @@ mod tests {
             assert_eq!(meaning(body, &url("")), expected, "{body}");
         }
         assert_eq!(meaning("addresses unchanged", &url("ipv4=auto")), Updated);
+    }
+
+    #[test]
+    fn only_an_outage_requires_a_pause() {
+        let no_ip = Url::parse("https://dynupdate.no-ip.com/nic/update").unwrap();
+        assert_eq!(required_pause(500, "", &no_ip), Some(OUTAGE_PAUSE));
+        assert_eq!(required_pause(500, "", &url("")), None);
+        assert_eq!(required_pause(200, "error 911", &no_ip), None);
+        for body in ["911", "dnserr", "good 192.0.2.1\r\n911"] {
+            assert_eq!(required_pause(200, body, &url("")), Some(OUTAGE_PAUSE), "{body}");
+        }
     }
 
     #[test]
