@@ -63,6 +63,7 @@ pub struct S3 {
     prefix: String,
     credentials: Credentials,
     may_create: bool,
+    max_answer_bytes: usize,
     retries: u32,
     first_pause: Duration,
     meter: Meter,
@@ -87,6 +88,7 @@ impl S3 {
             prefix: prefix.to_owned(),
             credentials,
             may_create,
+            max_answer_bytes: MAX_BYTES,
             retries: if may_create { FIRST_RETRIES } else { RETRIES },
             first_pause: FIRST_PAUSE,
             meter,
@@ -178,9 +180,9 @@ impl S3 {
             let mut body = Vec::new();
             while let Some(piece) = response.chunk().await.map_err(http::cause)? {
                 ensure!(
-                    body.len() + piece.len() <= MAX_BYTES,
+                    body.len() + piece.len() <= self.max_answer_bytes,
                     "its answer is larger than {} MiB",
-                    MAX_BYTES >> 20
+                    self.max_answer_bytes >> 20
                 );
                 body.extend_from_slice(&piece);
                 self.meter.pass(piece.len()).await;

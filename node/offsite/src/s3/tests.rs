@@ -87,6 +87,22 @@ async fn an_answer_above_the_cap_is_refused() {
 }
 
 #[tokio::test]
+async fn a_check_reads_little_of_a_foreign_config() {
+    for (status, length, expected) in [
+        (416, 0, "belongs to no repository"),
+        (206, probe::MAX_CONFIG_BYTES + 1, "belongs to no repository"),
+        (200, probe::MAX_ANSWER_BYTES + 1, "larger than 1 MiB"),
+    ] {
+        let (s3, requests) = scripted(vec![(status, vec![0; length])]).await;
+        let port = s3.address.lock().bucket.base_url().port().unwrap();
+        let target = format!("s3:http://127.0.0.1:{port}/bucket").parse().unwrap();
+        let error = probe::try_bucket(&target, credentials(), |_| async { Ok(()) }).await.unwrap_err();
+        assert!(error.root_cause().to_string().contains(expected), "{error:#}");
+        assert!(requests.lock()[0].contains("range: bytes=0-4096"));
+    }
+}
+
+#[tokio::test]
 async fn a_pack_is_sent_again_only_when_the_server_answers_and_only_a_few_times() {
     for (statuses, is_stored, sends) in
         [(&[503][..], false, 1), (&[503, 503, 503, 503, 200, 200], true, 2), (&[503, 200], false, 4)]
