@@ -24,6 +24,9 @@ pub struct BackupProposal {
     /// Further settings.
     #[serde(default, skip_serializing_if = "BackupOptions::is_default")]
     pub options: BackupOptions,
+    /// Create the bucket if it does not exist.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub create_bucket: bool,
 }
 
 /// The answer to `POST /v1/backup-check`.
@@ -34,6 +37,9 @@ pub struct BackupCheck {
     pub target: String,
     /// What is there.
     pub state: BackupTargetState,
+    /// Whether the bucket does not exist, so that nothing was tried. Its name may be mistyped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_bucket: bool,
     /// Why the target is unusable.
     pub problem: Option<String>,
     /// The command that allows the folder, to be run on its machine.

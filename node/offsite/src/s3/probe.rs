@@ -33,24 +33,28 @@ pub enum BucketContents {
     Repository,
 }
 
-/// Reads, lists, writes and deletes as a backup does. It creates no bucket.
+/// Reads, lists, writes and deletes as a backup does. A missing bucket is created only if `may_create`.
 ///
 /// `while_stored` gets the test object's name, `BUCKET/KEY`, before that is deleted.
 pub async fn try_bucket<F: Future<Output = Result<()>>>(
     target: &Target,
     credentials: S3Credentials,
+    may_create: bool,
     while_stored: impl FnOnce(String) -> F,
 ) -> Result<BucketContents> {
     let Target::S3 { endpoint, bucket, prefix, is_virtual_host } = target else {
         bail!("{target} is not a bucket")
     };
     let address = Address::new(endpoint, bucket, credentials.region.as_deref(), *is_virtual_host)?;
-    let mut s3 = S3::new(address, prefix, credentials, false, Meter::default())?;
-    s3.retries = RETRIES;
+    let mut s3 = S3::new(address, prefix, credentials, may_create, Meter::default())?;
+    // A new bucket may take a moment to appear.
+    if !may_create {
+        s3.retries = RETRIES;
+    }
     s3.max_answer_bytes = MAX_ANSWER_BYTES;
     let range = format!("bytes=0-{MAX_CONFIG_BYTES}");
     let config = s3.send(&|bucket| s3.get_request(bucket, CONFIG).header(RANGE, &range)).await?;
-    let contents = if config.code() == "NoSuchBucket" {
+    let contents = if config.code() == "NoSuchBucket" && !may_create {
         return Ok(BucketContents::NoBucket);
     } else if config.code() == "NoSuchKey" {
         BucketContents::Empty

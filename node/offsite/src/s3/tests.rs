@@ -96,7 +96,7 @@ async fn a_check_reads_little_of_a_foreign_config() {
         let (s3, requests) = scripted(vec![(status, vec![0; length])]).await;
         let port = s3.address.lock().bucket.base_url().port().unwrap();
         let target = format!("s3:http://127.0.0.1:{port}/bucket").parse().unwrap();
-        let error = probe::try_bucket(&target, credentials(), |_| async { Ok(()) }).await.unwrap_err();
+        let error = probe::try_bucket(&target, credentials(), false, |_| async { Ok(()) }).await.unwrap_err();
         assert!(error.root_cause().to_string().contains(expected), "{error:#}");
         assert!(requests.lock()[0].contains("range: bytes=0-4096"));
     }

@@ -16,13 +16,16 @@ use crate::{AdminError, WriteError};
 impl Backups {
     /// Refuses the settings that adding would refuse, and then tries the target.
     pub(crate) async fn check_proposal(&self, proposal: BackupProposal) -> Result<BackupCheck, AdminError> {
-        let BackupProposal { name, target, s3, every_secs, append_only, options, .. } = proposal;
+        let BackupProposal { name, target, s3, every_secs, append_only, options, create_bucket, .. } =
+            proposal;
         let options = options::checked(options, append_only).map_err(AdminError::Invalid)?;
         let target = target.parse::<Target>().map_err(|error| AdminError::Invalid(error.to_string()))?;
         self.validate(&name, &target, options::period(every_secs), &options).await?;
         let mut check = match (&target, &s3) {
             (Target::Disk { node, path }, _) => self.check_folder(*node, path).await?,
-            (Target::S3 { .. }, Some(s3)) => self.check_bucket(target.clone(), s3.clone()).await?,
+            (Target::S3 { .. }, Some(s3)) => {
+                self.check_bucket(target.clone(), s3.clone(), create_bucket).await?
+            }
             (Target::S3 { .. }, None) => return Err(AdminError::Invalid(NO_CREDENTIALS.to_owned())),
         };
         check.target = target.to_string();
@@ -55,7 +58,12 @@ impl Backups {
         }
     }
 
-    async fn check_bucket(&self, target: Target, s3: S3Credentials) -> Result<BackupCheck, WriteError> {
+    async fn check_bucket(
+        &self,
+        target: Target,
+        s3: S3Credentials,
+        may_create: bool,
+    ) -> Result<BackupCheck, WriteError> {
         let names = self.names.clone();
         let refuse_own_store = |object: String| async move {
             if let Ok(name) = object.parse() {
@@ -69,7 +77,7 @@ impl Backups {
         let attempt = tokio::spawn(async move {
             let _turn = turn;
             let late = |_| anyhow!("the S3 server did not answer within {} s", CHECK_WITHIN.as_secs());
-            tokio::time::timeout(CHECK_WITHIN, try_bucket(&target, s3, refuse_own_store))
+            tokio::time::timeout(CHECK_WITHIN, try_bucket(&target, s3, may_create, refuse_own_store))
                 .await
                 .map_err(late)?
         });
@@ -78,6 +86,7 @@ impl Backups {
             Ok(BucketContents::Empty) => found(BackupTargetState::Empty),
             Ok(BucketContents::NoBucket) => {
                 let mut check = found(BackupTargetState::Empty);
+                check.lacks_bucket = true;
                 let warning = "the bucket does not exist: the backup creates it, if these credentials may";
                 check.warnings.push(warning.to_owned());
                 check
