@@ -5,11 +5,13 @@
 //! | `choice` | listing the snapshots, and which one is meant |
 //! | `selection` | which names are restored, and where to |
 //! | `walk`, `file` | the trees that a selection needs; how a node becomes a file |
+//! | `listing` | the entries of one folder; the path that a mistyped one may mean |
 //! | `blobs`, `read_ahead` | reading blobs despite a damaged index; merging reads into few, parallel requests |
 
 mod blobs;
 mod choice;
 mod file;
+mod listing;
 mod read_ahead;
 mod selection;
 #[cfg(test)]

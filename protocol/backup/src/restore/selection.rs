@@ -11,6 +11,8 @@ pub struct Selection {
     folder: String,
     /// Empty for the top folder.
     to: Option<String>,
+    /// Whether subfolders stay unread.
+    pub(super) is_listing: bool,
 }
 
 impl Selection {
@@ -25,7 +27,12 @@ impl Selection {
             Some(to) => Some(to.trim_start_matches('/').parse::<Name>()?.to_string()),
         };
         let file = path.filter(|path| !path.is_folder()).map(Name::to_string);
-        Ok(Self { file, folder: as_prefix(path.map_or("", Name::as_str)), to })
+        Ok(Self { file, folder: as_prefix(path.map_or("", Name::as_str)), to, is_listing: false })
+    }
+
+    /// Selects the entries of a folder, whose path is empty or ends with a slash.
+    pub(super) fn listing(folder: &str) -> Self {
+        Self { folder: folder.to_owned(), is_listing: true, ..Self::default() }
     }
 
     /// Whether it is every file under its own name.
@@ -39,7 +46,12 @@ impl Selection {
     }
 
     pub(super) fn takes_all(&self) -> bool {
-        self.folder.is_empty()
+        self.folder.is_empty() && !self.is_listing
+    }
+
+    /// Whether the tree of a folder that it [reaches](Self::reaches) is read.
+    pub(super) fn opens(&self, folder: &str) -> bool {
+        !self.is_listing || self.folder.starts_with(folder)
     }
 
     /// Whether a name may be selected, or be a folder that holds selected names.
@@ -61,7 +73,7 @@ impl Selection {
     }
 }
 
-fn as_prefix(path: &str) -> String {
+pub(super) fn as_prefix(path: &str) -> String {
     if path.is_empty() || path.ends_with('/') { path.to_owned() } else { format!("{path}/") }
 }
 

@@ -248,6 +248,52 @@ fn a_snapshot_from_the_future_is_the_newest_only_in_a_chain() {
     }
 }
 
+#[test]
+fn a_folder_is_listed_in_pages_with_the_names_that_no_file_system_holds() {
+    let long = format!("a/{}/", "x".repeat(256));
+    let in_long = format!("{long}file");
+    let target = Target::default();
+    target.snapshot(&["a/b", "a/c", "a/c/d/e", in_long.as_str(), "ab"].map(str::to_owned), NOW, None);
+    let repository = target.repository();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
+    let mut list = |folder: &str, after: &str| {
+        let page = target.run(reading.list_folder(folder, after.parse().ok().as_ref(), 2)).unwrap();
+        assert!(page.unreadable.is_none());
+        let names: Vec<&str> = page.entries.iter().map(|entry| entry.name.as_str()).collect();
+        (names.join(" "), page.next.map(|next| next.to_string()))
+    };
+    assert_eq!(list("", ""), ("a/ ab".to_owned(), None));
+    assert_eq!(list("a", ""), (format!("a/c/ {long}"), Some(long.clone())));
+    assert_eq!(list("a/", &long), ("a/b a/c".to_owned(), None));
+    assert_eq!(list(&long, ""), (in_long, None));
+    assert_eq!(list("ab", ""), (String::new(), None));
+}
+
+#[test]
+fn a_listing_reads_no_subfolder_and_reports_a_damaged_tree() {
+    let target = Target::default();
+    target.snapshot(&["a/b/c/d".to_owned()], NOW, None);
+    let repository = target.repository();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
+    target.rounds.set(0);
+    target.run(reading.list_folder("", None, 1)).unwrap();
+    assert_eq!(target.rounds.get(), 1);
+    target.damage("data");
+    assert!(target.run(reading.list_folder("a", None, 1)).unwrap().unreadable.is_some());
+}
+
+#[test]
+fn typos_are_corrected_in_each_segment_of_a_path() {
+    let target = Target::default();
+    target.snapshot(&["Family/Photos/a".to_owned()], NOW, None);
+    let repository = target.repository();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
+    for (typed, expected) in [("family/Fotos/", Some("Family/Photos")), ("Family/Letters", None)] {
+        let similar = target.run(reading.similar_path(&typed.parse().unwrap())).unwrap();
+        assert_eq!(similar.as_deref(), expected);
+    }
+}
+
 mod scenarios {
     use super::*;
 

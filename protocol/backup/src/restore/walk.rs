@@ -87,6 +87,7 @@ impl Walk {
             };
             match &found {
                 None => continue,
+                Some(Ok(_)) if self.selection.is_listing => {}
                 Some(Ok(file)) => blobs.find(Kind::Data, &file.content).await?,
                 Some(Err(_)) => self.tally = None,
             }
@@ -145,8 +146,8 @@ impl Walk {
             let placed = NodeAtPath { node: Box::new(node), path, names: names.clone() };
             self.items.push_front(match placed.node.subtree {
                 _ if name.is_none() => Item::Skipped(placed.skipped("the store cannot hold this name")),
-                Some(tree) => Item::Closed(tree, placed),
-                None => Item::Node(placed),
+                Some(tree) if is_extra || self.selection.opens(&placed.path) => Item::Closed(tree, placed),
+                _ => Item::Node(placed),
             });
         }
         // A folder without a marker exists through its files.

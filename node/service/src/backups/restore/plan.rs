@@ -58,8 +58,12 @@ pub async fn announce(
         && survey.entries == 0
     {
         let id = snapshot.id;
+        let advice = match Box::pin(reading.similar_path(path)).await? {
+            Some(similar) => format!("did you mean {similar}?"),
+            None => "check the spelling.".to_owned(),
+        };
         return Err(Error::Refused(format!(
-            "the snapshot {id} has no {path}: try an older one with --snapshot"
+            "the snapshot {id} has no {path}: {advice} If it did not exist at that time, choose another --snapshot"
         )));
     }
     if let Some(to) = &request.to
