@@ -5,8 +5,8 @@ use kepler_api as api;
 use kepler_api::CodedLine;
 use kepler_api::endpoint::{
     AddAlert, AddBackup, AddEmailAlert, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup,
-    ListAlerts, ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
-    RestoreBackupSnapshot, TestAlert,
+    ListAlerts, ListBackupFolder, ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert,
+    RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
 };
 
 use crate::Call;
@@ -72,6 +72,14 @@ pub(crate) async fn snapshots(
     source: api::BackupSource,
 ) -> Result<api::BackupSnapshots, Failure> {
     Ok(call.services.backup_snapshots(source).await?)
+}
+
+pub(crate) async fn snapshot_folder(
+    call: Call,
+    _: ListBackupFolder,
+    query: api::BackupFolderQuery,
+) -> Result<api::BackupFolder, Failure> {
+    Ok(call.services.backup_folder(query).await?)
 }
 
 pub(crate) async fn check_target(

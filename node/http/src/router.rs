@@ -157,6 +157,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(offsite::check_target),
         handle_json(offsite::check_backup),
         handle_json(offsite::snapshots),
+        handle_json(offsite::snapshot_folder),
         handle_json(offsite::restore_snapshot),
         handle(offsite::backups),
         handle_json(offsite::add_backup),

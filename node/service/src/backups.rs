@@ -34,6 +34,7 @@ use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::{Client, Limits};
 use kepler_replication::Handles;
 use kepler_replication::chunks::Chunks;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -43,6 +44,7 @@ use self::last_replica::LastReplica;
 pub(crate) use self::last_replica::repair_notes;
 pub(crate) use self::registry::{last_runs, problems};
 pub use self::restore::BackupRestoreStream;
+use self::restore::OpenSnapshot;
 use crate::history::{History, HistoryServices, Sweeper};
 use crate::people::keys::Keys;
 use crate::storage::recoder::Recoder;
@@ -69,6 +71,7 @@ pub struct Backups {
     restores: Arc<Semaphore>,
     /// The same for listings of snapshots, each of which derives a key in 32 MiB, and for checks of buckets.
     listings: Arc<Semaphore>,
+    last_browsed: Mutex<Option<OpenSnapshot>>,
 }
 
 impl Backups {
@@ -92,6 +95,7 @@ impl Backups {
             backup_dirs: storage.config.backup_dirs.clone(),
             restores: Arc::new(Semaphore::new(1)),
             listings: Arc::new(Semaphore::new(2)),
+            last_browsed: Mutex::default(),
         }
     }
 

@@ -187,7 +187,7 @@ operations! {
 
     GetSetup, CreateSetupCode, ListMemberDisks, ChangeMemberDisk, CheckNewBackup,
 
-    CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
+    CheckBackupTarget, ListBackupSnapshots, ListBackupFolder, RestoreBackupSnapshot,
     ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
     ListAlerts, AddAlert, AddEmailAlert, TestAlert, RemoveAlert,
 }

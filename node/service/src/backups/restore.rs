@@ -3,10 +3,12 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `origin` | the repository that a request names |
+//! | `browsing` | listing the folders of a snapshot |
 //! | `plan` | what is selected, whether it fits, and the redundancy |
 //! | `files` | comparing and writing files |
 //! | `report` | the lines for the client, and the totals |
 
+mod browsing;
 mod files;
 mod origin;
 mod plan;
@@ -22,6 +24,7 @@ use kepler_backup::repository::Repository;
 use kepler_backup::restore::{Selection, SnapshotReader, SnapshotSelector};
 use kepler_types::access::CallerId;
 
+pub(super) use self::browsing::OpenSnapshot;
 use self::files::{Files, Rules};
 use self::origin::NamedRepository;
 use self::report::Report;

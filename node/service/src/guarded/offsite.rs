@@ -74,6 +74,15 @@ impl GuardedServices {
         self.services.backups.clone().snapshots(source).boxed().await
     }
 
+    /// A page of a folder in a backup's snapshot.
+    pub async fn backup_folder(
+        &self,
+        query: api::BackupFolderQuery,
+    ) -> Result<api::BackupFolder, AdminError> {
+        self.check_operator().await?;
+        self.services.backups.clone().list_folder(query).boxed().await
+    }
+
     /// Checks the form of a backup's target.
     pub async fn check_backup_target(&self, target: &str) -> Result<(), AdminError> {
         self.check_operator().await?;

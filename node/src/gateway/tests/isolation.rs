@@ -180,6 +180,7 @@ does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"
 does POST /v1/backup-target {"target": "node-a:/a"}
 does POST /v1/backup-check {"name": "a", "target": "node-a:/a"}
 does POST /v1/backup-snapshots {"backup": "a"}
+does POST /v1/backup-snapshots/folder {"from": {"backup": "a"}, "snapshot": "0"}
 does POST /v1/backup-snapshots/restore {"from": {"backup": "a"}}
 does GET /v1/alerts
 does POST /v1/alerts {"url": "http://127.0.0.1:9/"}

@@ -116,6 +116,17 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists a folder in a snapshot of a backup.
+    ///
+    /// A folder that the snapshot lacks is empty. If the snapshot cannot be read, the response is 424.
+    pub struct ListBackupFolder;
+    Post "/v1/backup-snapshots/folder": Json<api::BackupFolderQuery> => Json<api::BackupFolder>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"from": {"backup": "usb"}, "snapshot": "3fa85f64", "folder": "photos/"}"#,
+    success: "A page of the folder's entries.",
+}
+
+endpoint! {
     /// Restores a snapshot of a backup, or one file or folder of it.
     pub struct RestoreBackupSnapshot;
     Post "/v1/backup-snapshots/restore": Json<api::BackupSnapshotRestore> => Lines<api::BackupRestoreEvent>,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kepler_api::{BackupSecrets, BackupSnapshots, BackupSource};
+use kepler_backup::format::Id;
 use kepler_backup::io;
 use kepler_backup::repository::Repository;
 use kepler_backup::restore;
@@ -18,7 +19,7 @@ pub struct NamedRepository {
     target: Target,
     secrets: BackupSecrets,
     /// Ends the requests to the target.
-    cancel: CancellationToken,
+    pub cancel: CancellationToken,
 }
 
 impl Backups {
@@ -72,6 +73,12 @@ impl NamedRepository {
         Ok(Self { target, secrets, cancel: backups.handles.tasks.stop().child_token() })
     }
 
+    /// A hash of the target, its secrets and one of its snapshots.
+    pub fn fingerprint(&self, snapshot: &str) -> Id {
+        let parts = (self.target.to_string(), &self.secrets, snapshot);
+        Id::of(&serde_json::to_vec(&parts).expect("secrets are text"))
+    }
+
     /// Connects without a bandwidth limit, because a person is waiting.
     pub async fn connect(&self, backups: &Backups) -> io::Result<Connection> {
         let options = Options {
@@ -91,6 +98,6 @@ impl NamedRepository {
     }
 }
 
-fn target_failed(error: io::Error) -> AdminError {
+pub fn target_failed(error: io::Error) -> AdminError {
     AdminError::Target(error.to_string())
 }
