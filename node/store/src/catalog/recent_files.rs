@@ -14,6 +14,7 @@ use std::sync::Arc;
 use kepler_catalog::history::{InvalidPosition, PastVersion, Position, Why};
 use kepler_catalog::identity::is_moved_in;
 use kepler_catalog::storage::Survivor;
+use kepler_types::file_meta::{FileMeta, modified};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
@@ -34,6 +35,9 @@ const WINDOW: &str = "SELECT name, tombstone FROM changes
 /// A move ends its source when it writes its target. If clocks differ it does so later, and other moves can come between.
 const MOVED_SINCE: &str = "SELECT record FROM past INDEXED BY past_moved
     WHERE moved_to = ?1 AND ended_at >= ?2 ORDER BY ended_at LIMIT 8";
+
+const PREVIOUS: &str = "SELECT record FROM past INDEXED BY past_by_time
+    WHERE name = ?1 AND created_at < ?2 ORDER BY created_at DESC LIMIT 1";
 
 /// Where a page of recent files begins. The default is the first page.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,7 +89,7 @@ pub struct RecentQuery {
 pub struct SavedFile {
     /// The file.
     pub live: LiveName,
-    /// Its last version that no move wrote.
+    /// Its last version that no move or undelete wrote.
     pub last_save: Version,
     /// Its first version, if history still has that.
     pub first_save: Option<Version>,
@@ -120,10 +124,10 @@ struct LogWindow<'a> {
 /// How a version came to its name, as the caller sees it.
 enum Provenance {
     Save,
-    /// By a move of this version.
-    Move(Box<Version>),
-    /// By a move whose source is not in history.
-    UntracedMove,
+    /// By a move or an undelete of this version.
+    Earlier(Box<Version>),
+    /// By a move whose source is not in history, or from a backup.
+    Untraced,
 }
 
 impl<'a> LogWindow<'a> {
@@ -192,8 +196,8 @@ impl<'a> LogWindow<'a> {
             }
             match self.provenance(&version)? {
                 Provenance::Save => return Ok(Some(version)),
-                Provenance::Move(source) => version = *source,
-                Provenance::UntracedMove => break,
+                Provenance::Earlier(source) => version = *source,
+                Provenance::Untraced => break,
             }
         }
         Ok(None)
@@ -210,8 +214,8 @@ impl<'a> LogWindow<'a> {
             }
             match self.provenance(&version)? {
                 Provenance::Save => return Ok(Some(version)),
-                Provenance::Move(source) => version = *source,
-                Provenance::UntracedMove => break,
+                Provenance::Earlier(source) => version = *source,
+                Provenance::Untraced => break,
             }
         }
         Ok(None)
@@ -225,9 +229,28 @@ impl<'a> LogWindow<'a> {
         // A move over an existing file is how editors save.
         let is_rename = self.move_targets.contains(&version.dot) && version.file() == version.dot;
         Ok(match source {
-            Some(source) if (self.query.may_see)(&source) => Provenance::Move(Box::new(source.version)),
-            None if is_rename || is_moved_in(version) => Provenance::UntracedMove,
-            Some(_) | None => Provenance::Save,
+            Some(source) if (self.query.may_see)(&source) => Provenance::Earlier(Box::new(source.version)),
+            None if is_rename || is_moved_in(version) => Provenance::Untraced,
+            Some(_) => Provenance::Save,
+            None => match self.undeleted(version)? {
+                Some(deleted) => Provenance::Earlier(Box::new(deleted)),
+                None if version.by.is_none() => Provenance::Untraced,
+                None => Provenance::Save,
+            },
         })
+    }
+
+    /// The deleted version whose content and date `version` has brought back.
+    fn undeleted(&self, version: &Version) -> Result<Option<Version>, DatabaseError> {
+        if version.file() != version.dot {
+            return Ok(None);
+        }
+        let Some(mtime) = FileMeta::of_version(version).mtime else { return Ok(None) };
+        let before = params![version.name.as_str(), saturate(version.created_at.0)];
+        let mut previous: Vec<PastVersion> = all(self.db, PREVIOUS, before, |row| decode(row, 0))?;
+        let Some(past) = previous.pop() else { return Ok(None) };
+        let root = |version: &Version| version.content.as_ref().map(|content| content.root);
+        let is_same = root(&past.version) == root(version) && modified(&past.version) == mtime;
+        Ok((is_same && (self.query.may_see)(&past)).then_some(past.version))
     }
 }

@@ -246,8 +246,10 @@ impl<'a, 'r> Files<'a, 'r> {
             durability: Durability::Quorum,
             sums: None,
         };
+        // The admin is not the author of a file that only comes back. Without one, it is no recent file either.
+        let by = if precondition == Precondition::Absent { None } else { self.rules.by.clone() };
         let options = writer::Options {
-            by: self.rules.by.clone(),
+            by,
             role: self.rules.role_of(file),
             is_admitted: self.rules.ignores_quotas,
             ..writer::Options::default()
