@@ -16,6 +16,7 @@
 //! # Ok::<(), kepler_types::attributes::InvalidAttribute>(())
 //! ```
 
+pub mod pinned;
 mod s3;
 mod time;
 

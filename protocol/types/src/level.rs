@@ -115,6 +115,9 @@ pub const LOGIN_CERTIFICATE: Level = 10;
 /// A member follows a replaced master secret, and runs no paused backup.
 pub const KEY_RESET: Level = 10;
 
+/// A member ignores a [pinned date](crate::file_meta::pinned) when it compares files, and removes it in an edit.
+pub const PINNED_DATES: Level = 10;
+
 /// A member asks for a user's second factor. A cluster in which one was ever turned on requires this level for joining.
 pub const SECOND_FACTOR: Level = 10;
 

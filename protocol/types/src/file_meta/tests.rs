@@ -126,3 +126,29 @@ fn any_metadata_that_is_accepted_survives_being_written() {
         }
     });
 }
+
+#[test]
+fn a_pinned_date_is_told_from_a_writers_own() {
+    let date = Time::new(5, 0).unwrap();
+    let undated = attributes(&[("mode", "644")]);
+    let mut stored = undated.clone();
+    pinned::insert(&mut stored, date);
+    pinned::insert(&mut stored, Time::new(6, 0).unwrap());
+    assert_eq!(FileMeta::of(&stored).mtime, Some(date));
+    assert_eq!(pinned::without(&stored), undated);
+
+    let touched = FileMeta { mtime: Time::new(7, 0), ..FileMeta::default() };
+    touched.write(&mut stored).unwrap();
+    assert_eq!(pinned::remove(&mut stored), None);
+    assert_eq!(FileMeta::of(&stored).mtime, touched.mtime);
+}
+
+#[test]
+fn pinning_leaves_dated_and_full_attributes_unchanged() {
+    let filler = "x".repeat(crate::attributes::MAX_BYTES - 40);
+    for pair in [("meta.mtime", "1"), ("mtime", "soon"), ("filler", filler.as_str())] {
+        let mut stored = attributes(&[pair]);
+        pinned::insert(&mut stored, Time::new(5, 0).unwrap());
+        assert_eq!(stored, attributes(&[pair]));
+    }
+}
