@@ -8,7 +8,7 @@ use anyhow::Result;
 use fuser::{Errno, FileType};
 use kepler_local::item::{Item, Kind};
 use kepler_protocol::attributes::Attributes;
-use kepler_protocol::file_meta::{FileMeta, Time};
+use kepler_protocol::file_meta::{FileMeta, Time, pinned};
 
 use super::ranges::Ranges;
 use super::spool::Spool;
@@ -66,7 +66,7 @@ impl Stat {
 
     /// The attributes of `base`, with this mode and time. Fails if they would exceed the size limit.
     pub fn attributes(&self, base: Option<&Entry>) -> Result<Attributes> {
-        let mut attributes = base.map(|base| base.attributes.clone()).unwrap_or_default();
+        let mut attributes = base.map(|base| pinned::without(&base.attributes)).unwrap_or_default();
         let mode = (self.kind != FileType::Symlink).then_some(self.mode);
         FileMeta { mode, mtime: Some(Time::nearest(self.mtime)), ..FileMeta::default() }
             .write(&mut attributes)?;

@@ -16,7 +16,7 @@ use fuser::Errno;
 use kepler_local::paths::split;
 use kepler_protocol::api::endpoint::{DeleteFile, GetCluster, GetFile, ListQuotas, StatFile};
 use kepler_protocol::api::{Cluster, Durability, FileEntry, Listing, VersionInfo};
-use kepler_protocol::file_meta::FileMeta;
+use kepler_protocol::file_meta::{FileMeta, pinned};
 use kepler_protocol::name::Name;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::Attempts;
@@ -51,7 +51,7 @@ pub enum StoreItem {
 
 /// Whether two versions are the same file, which may have been moved in between.
 pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
-    one.cid == other.cid && one.attributes == other.attributes
+    one.cid == other.cid && pinned::without(&one.attributes) == pinned::without(&other.attributes)
 }
 
 /// Whether two versions have the same content and kind. Mode and time may differ.

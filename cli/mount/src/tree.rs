@@ -13,7 +13,7 @@ use kepler_local::paths::{is_within, split};
 use super::folder_times::{FolderTimes, TICK};
 use super::inode::{Inode, Stat};
 use super::numbers::InodeNumbers;
-use super::store::{Entry, StoreItem, has_same_bytes};
+use super::store::{Entry, StoreItem, has_same_bytes, is_same};
 
 /// The inode number of the mount's root.
 pub const ROOT: u64 = 1;
@@ -91,7 +91,7 @@ impl Tree {
             (Some(StoreItem::File(known)), Some(StoreItem::File(now))) if has_same_bytes(&known, now) => {
                 // A version under another name is the same file, which was moved here.
                 let is_rewritten = known.name == now.name && known.etag != now.etag;
-                if is_rewritten || known.attributes != now.attributes {
+                if is_rewritten || !is_same(&known, now) {
                     inode.stat = Stat::of(&StoreItem::File(now.clone()));
                 }
                 inode.base = Some(now.clone());

@@ -8,6 +8,7 @@ use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 use kepler_protocol::api::endpoint::{CopyFile, Json, MoveFile};
 use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
+use kepler_protocol::file_meta::pinned;
 use kepler_protocol::name::Name;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
 use kepler_requests::{Call, Cause, Client, Condition, ErrorExt as _, Failure};
@@ -234,7 +235,9 @@ fn below<'a>(file: &'a FileEntry, folder: &Name) -> Option<&'a str> {
 
 /// Whether nothing is lost where one replaces the other.
 fn is_same(a: &FileEntry, b: &FileEntry) -> bool {
-    (a.cid, &a.content_type, &a.attributes) == (b.cid, &b.content_type, &b.attributes)
+    a.cid == b.cid
+        && a.content_type == b.content_type
+        && pinned::without(&a.attributes) == pinned::without(&b.attributes)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use kepler_service::Description;
 use kepler_types::attributes::Attributes;
-use kepler_types::file_meta::{FileMeta, MODE, MTIME};
+use kepler_types::file_meta::{FileMeta, MODE, MTIME, pinned};
 use kepler_types::sums;
 use kepler_types::version::{Content, MAX_CONTENT_TYPE_BYTES, is_content_type};
 use s3s::dto::Metadata;
@@ -72,8 +72,8 @@ pub fn headers(content: &Content) -> HeaderMap {
 ///
 /// It takes the place of a different one from an S3 client, or rclone would not notice an edit that keeps the size.
 pub fn user_metadata(attributes: &Attributes) -> Metadata {
-    let current = FileMeta::of(attributes);
-    let mut others = attributes.clone();
+    let mut others = pinned::without(attributes);
+    let current = FileMeta::of(&others);
     if current.mode.is_some() {
         others.remove(MODE);
     }

@@ -27,7 +27,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
 use kepler_protocol::api::{ChangePage, FileEntry, Listing};
-use kepler_protocol::file_meta::FileMeta;
+use kepler_protocol::file_meta::{FileMeta, pinned};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure, ScopedPage, files, paged};
 use kepler_sync::{Content, Remote};
@@ -303,6 +303,6 @@ fn remote(path: &str, file: &FileEntry) -> Remote {
     };
     let mtime = mtime.map(|time| time.to_string());
     let version = version.unwrap_or_default();
-    let is_undated = FileMeta::of(&file.attributes).mtime.is_none();
+    let is_undated = FileMeta::of(&pinned::without(&file.attributes)).mtime.is_none();
     Remote { content, mode, mtime, is_undated, version, has_conflicts: file.conflicts > 0 }
 }

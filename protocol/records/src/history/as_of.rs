@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_catalog::seen::Seen;
+use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
+use kepler_types::file_meta::pinned;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot, Version, head};
@@ -158,18 +160,18 @@ pub(super) fn follows(next: &Version, last: &PastVersion) -> bool {
     last.ends.iter().filter_map(|end| end.dot.as_ref()).any(|dot| next.context.contains(dot))
 }
 
-/// Whether two versions have the same bytes, type and attributes. Those that only identify one write do not count.
+/// Whether two versions have the same bytes, type and attributes. A pinned date and the ids of a write do not count.
 pub fn is_same_file(one: &Version, other: &Version) -> bool {
-    fn attributes(content: &Content) -> impl Iterator<Item = (&str, &[u8])> {
-        content
-            .attributes
-            .iter()
-            .filter(|(key, _)| ![object_version::ATTRIBUTE, ATTEMPT_ATTRIBUTE].contains(key))
+    fn attributes(content: &Content) -> Attributes {
+        let mut attributes = pinned::without(&content.attributes);
+        attributes.remove(object_version::ATTRIBUTE);
+        attributes.remove(ATTEMPT_ATTRIBUTE);
+        attributes
     }
     one.content.as_ref().zip(other.content.as_ref()).is_some_and(|(one, other)| {
         one.root == other.root
             && one.content_type == other.content_type
-            && attributes(one).eq(attributes(other))
+            && attributes(one) == attributes(other)
     })
 }
 

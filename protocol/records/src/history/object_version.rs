@@ -15,6 +15,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use kepler_types::attributes::{Attributes, InvalidAttribute};
+use kepler_types::file_meta::pinned;
 use kepler_types::record::to_cbor;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot, InvalidDot, Version};
@@ -179,9 +180,12 @@ pub fn without_label(mut attributes: Attributes) -> Attributes {
     attributes
 }
 
-/// Whether two files are equal apart from their labels, as a copy and its source are.
+/// Whether two files are equal apart from their labels and pinned dates, as a copy and its source are.
 pub fn is_same_content(one: &Content, other: &Content) -> bool {
-    let bare = |content: Content| Content { attributes: without_label(content.attributes), ..content };
+    let bare = |content: Content| Content {
+        attributes: without_label(pinned::without(&content.attributes)),
+        ..content
+    };
     bare(one.clone()) == bare(other.clone())
 }
 
