@@ -29,6 +29,7 @@ use anyhow::{Context as _, Result, bail};
 use indicatif::ProgressBar;
 use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::attributes::Attributes;
+use kepler_protocol::file_meta::pinned;
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 pub use kepler_requests::Condition;
@@ -142,7 +143,7 @@ pub async fn append(
     let mut change = Change::Whole;
     if let Some(base) = base {
         upload.condition = Condition::Is(base.version.clone().context("the node returned no version")?);
-        upload.attributes = base.attributes.clone();
+        upload.attributes = pinned::without(&base.attributes);
         change = Change::Append { offset: base.size };
     }
     let mut stable = Stable::default();

@@ -14,7 +14,7 @@ use kepler_records::lock::Scope;
 use kepler_service::{
     Body, BodyError, ByteStream, ContentPiece, Description, OpenFile, Receipt, WriteError, WriteRequest,
 };
-use kepler_types::file_meta::{FileMeta, MTIME};
+use kepler_types::file_meta::{FileMeta, MTIME, pinned};
 use kepler_types::name::Name;
 use kepler_types::version::Version;
 use tokio::sync::mpsc;
@@ -150,6 +150,7 @@ impl FileWriter {
             None => (None, self.base.as_ref().map(kept_on_save).transpose()?.unwrap_or_default()),
         };
         attributes.remove(ETAG);
+        pinned::remove(&mut attributes);
         attributes.remove(MTIME);
         if let Some(mtime) = self.tree.mtime {
             set_mtime(&mut attributes, mtime)?;

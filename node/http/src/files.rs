@@ -13,6 +13,7 @@ use kepler_service::{
     Body, BodyError, ContentPiece, Description, ListQuery, LiveName, MissingResource, OpenFile, Page,
     ReadError, Receipt, Source, WriteRequest,
 };
+use kepler_types::file_meta::pinned;
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName};
 use warp::reply::{Reply, Response};
@@ -63,10 +64,11 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
     let places = places(at.as_deref(), size, call.body.announced)?;
     let head = call.services.head(&name).await?;
     let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(MissingResource::from(&name)))?;
-    let attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
+    let mut attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
         true => headers::attributes(&call.headers)?,
         false => kept.attributes.clone(),
     };
+    pinned::remove(&mut attributes);
     let content_type = headers::content_type(&call.headers)?.or_else(|| kept.content_type.clone());
     let description = Some(Description { content_type, attributes });
     // An edit replaces the version that it read, and nothing newer.
