@@ -28,6 +28,7 @@ use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_types::access::CallerId;
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::pinned;
 use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -156,6 +157,11 @@ impl Writer {
         let chunk_size = chunk_size.unwrap_or(self.chunk_size);
         let pieces = Pieces::find(&self.backend.originals, pieces, chunk_size).await?;
         let mut description = description.unwrap_or_else(|| pieces.description());
+        // A copy's date is pinned last, so that it takes no room from the label or the checksums.
+        let date = match pieces.whole_source() {
+            Some(_) => pinned::remove(&mut description.attributes),
+            None => None,
+        };
         let (label, durability) = role.label(&name, durability, &self.buckets).await?;
         Label::write(label.as_ref(), &mut description.attributes)?;
         if name.is_folder() || name.is_system() || !description.attributes.is_empty() || moved.is_some() {
@@ -179,10 +185,16 @@ impl Writer {
         let due = pieces.are_stored().then_some(due);
         let mut write = OpenWrite::begin(&self.backend, &name, precondition, durability, due, moved).await?;
         let stored = write.store(pieces, description, &mut admitted).await;
-        let stored = match (stored, sums) {
+        let mut stored = match (stored, sums) {
             (Ok(stored), Some(sums)) => stored.with_sums(sums).await,
             (stored, _) => stored,
         };
+        if let Ok(stored) = &mut stored
+            && let Some(date) = date
+            && self.can_pin_date(&name)
+        {
+            stored.pin_date(date);
+        }
         let dot = write.dot();
         let result = write.finish(stored, source_file, by).await;
         drop(admitted);
@@ -195,6 +207,12 @@ impl Writer {
             _ => {}
         }
         result
+    }
+
+    /// Whether `name` is a user's file, and no member is known to predate pinned dates.
+    fn can_pin_date(&self, name: &Name) -> bool {
+        let mut levels = self.names.announced_levels().into_iter().flatten();
+        !name.is_folder() && !name.is_system() && levels.all(|announced| announced >= level::PINNED_DATES)
     }
 
     /// Deletes a name, or only its surviving version `version`.

@@ -11,6 +11,8 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::{Anonymous, ApiTokens};
 use kepler_http::{Access, Config};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
+use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::pinned;
 use kepler_types::time::UnixMillis;
 use serde_json::{Value, json};
 
@@ -79,11 +81,14 @@ impl<'a> Api<'a> {
         }
     }
 
-    /// Everything about the current files below `prefix`, except their versions.
+    /// Everything about the current files below `prefix`, except their versions and pinned dates.
     async fn state(&self, prefix: &str) -> Vec<[Value; 4]> {
         let page = self.get(&format!("/v1/files?prefix={prefix}")).await.json();
-        let fields =
-            |file: &Value| ["name", "cid", "content_type", "attributes"].map(|key| file[key].clone());
+        let fields = |file: &Value| {
+            let attributes: Option<Attributes> = serde_json::from_value(file["attributes"].clone()).unwrap();
+            let attributes = pinned::without(&attributes.unwrap_or_default());
+            [file["name"].clone(), file["cid"].clone(), file["content_type"].clone(), json!(attributes)]
+        };
         items(&page["files"]).iter().map(fields).collect()
     }
 

@@ -18,6 +18,7 @@ use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, PlacedChunk, Source
 use kepler_types::access::CallerId;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::chunker::Leaf;
+use kepler_types::file_meta::{Time, pinned};
 use kepler_types::manifest::{Builder, Finished, Node};
 use kepler_types::name::Name;
 use kepler_types::sliced::SlicedChunk;
@@ -416,6 +417,10 @@ pub(super) struct StoredContent {
 }
 
 impl StoredContent {
+    pub fn pin_date(&mut self, date: Time) {
+        pinned::insert(&mut self.content.attributes, date);
+    }
+
     /// Checks the announced root, and adds the client's checksums to the attributes.
     pub async fn with_sums(mut self, sums: SumsLater) -> Result<Self, WriteError> {
         let Content { root, attributes, .. } = &mut self.content;

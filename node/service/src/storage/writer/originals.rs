@@ -12,6 +12,7 @@ use kepler_replication::Budget;
 use kepler_replication::chunks::{Chunks, PlaceError, PlacedChunk, Source as ChunkSource, Unavailable};
 use kepler_store::Store;
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
+use kepler_types::file_meta::pinned;
 use kepler_types::manifest::Node;
 use kepler_types::name::Name;
 use kepler_types::version::{Content, Dot, Version};
@@ -31,6 +32,7 @@ const LOOK_WITHIN: Duration = Duration::from_millis(500);
 /// A stored file that a write copies from.
 #[derive(Clone, Debug)]
 pub(super) struct Original {
+    /// With a pinned date, if the version has none of its own.
     pub content: Content,
     /// Which version it is, unless it was named by its root.
     pub version: Option<(Name, Dot)>,
@@ -81,8 +83,9 @@ impl Originals {
             }
         };
         let file = Some(version.file());
-        let Version { name, dot, content, .. } = version;
-        let content = content.ok_or_else(|| WriteError::NotFound((&name).into()))?;
+        let Version { name, dot, content, created_at, .. } = version;
+        let mut content = content.ok_or_else(|| WriteError::NotFound((&name).into()))?;
+        pinned::insert(&mut content.attributes, created_at.into());
         Ok(Original { content, version: Some((name, dot)), file })
     }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_types::chunk::{Chunk, Codec};
 use kepler_types::chunker::{Chunker, Leaf};
+use kepler_types::file_meta::pinned;
 use kepler_types::manifest::{LeafRead, Walk};
 use kepler_types::name::Name;
 use kepler_types::version::{Content, Dot};
@@ -146,12 +147,14 @@ impl Pieces {
         sizes.fold(0, u64::saturating_add)
     }
 
-    /// The content type and attributes of the first stored source.
+    /// The content type and attributes of the first stored source. Only a whole copy inherits a pinned date.
     pub fn description(&self) -> Description {
-        self.sources().next().map_or_else(Description::default, |Original { content, .. }| Description {
-            content_type: content.content_type.clone(),
-            attributes: content.attributes.clone(),
-        })
+        let Some(Original { content, .. }) = self.sources().next() else { return Description::default() };
+        let attributes = match self.whole_source() {
+            Some(_) => content.attributes.clone(),
+            None => pinned::without(&content.attributes),
+        };
+        Description { content_type: content.content_type.clone(), attributes }
     }
 
     /// The version of `name` that is among the sources, if any.
