@@ -6,6 +6,7 @@ use kepler_records::history::object_lock::Edit;
 use kepler_service::{ContentPiece, Description, Source, WriteError, WriteRequest};
 use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::pinned;
 use s3s::dto::Tag;
 use s3s::{S3Result, s3_error};
 
@@ -52,6 +53,7 @@ async fn rewrite(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Res
         let mut description =
             Description { content_type: content.content_type, attributes: content.attributes };
         tags.write(&mut description.attributes)?;
+        pinned::insert(&mut description.attributes, file.version.created_at.into());
         let request = WriteRequest {
             name: name.clone(),
             precondition: Precondition::Head(file.version.dot),

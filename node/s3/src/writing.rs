@@ -6,6 +6,7 @@ use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::object_version::Protection;
 use kepler_service::{ContentPiece, Description, Source, SumsLater, WriteRequest};
+use kepler_types::file_meta::pinned;
 use kepler_types::name::Name;
 use kepler_types::sums::Sums;
 use kepler_types::version::Content;
@@ -183,6 +184,9 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
         false => tags,
     };
     tags.write(&mut description.attributes)?;
+    if !replaces_metadata {
+        pinned::insert(&mut description.attributes, file.version.created_at.into());
+    }
     let mut sums = Sums::read(&content);
     if let Some(algorithm) = algorithm {
         let sums = sums.get_or_insert_with(|| Sums { etag: Sums::etag(&content), ..Sums::default() });
