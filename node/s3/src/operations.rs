@@ -51,8 +51,9 @@ const HARMLESS_VALUES: &[(&str, &str)] = &[
     ("x-amz-server-side-encryption-bucket-key-enabled", "false"),
 ];
 
-/// `x-id` repeats the operation's name. The others are hints for MinIO and Ceph, or ask them for optional output.
-const HARMLESS_PARAMETERS: &[&str] = &["x-id", "metadata", "allow-unordered", "withUpdatedAt"];
+/// `x-id` repeats the operation's name, and Apache Libcloud sends the API's only `Version`. The others are hints for MinIO
+/// and Ceph, or ask them for optional output.
+const HARMLESS_PARAMETERS: &[&str] = &["x-id", "Version", "metadata", "allow-unordered", "withUpdatedAt"];
 
 /// Parameters that make a GET of an object another operation. Any other is ignored there: links carry cache busters.
 const OBJECT_SUBRESOURCES: &[&str] = &["annotation", "legal-hold", "part", "retention", "torrent", "uploads"];
