@@ -140,7 +140,8 @@ impl Multistatus {
             (DAV, "getcontenttype") if metadata.is_folder => "httpd/unix-directory".to_owned(),
             (DAV, "getcontenttype") => media_type(path).to_owned(),
             (DAV, "getetag") => format!("\"{}\"", escape_str_pcdata(metadata.etag.as_ref()?)),
-            (DAV, "getlastmodified") => fmt_http_date(metadata.modified().ok()?),
+            // OpenDAL and object_store refuse a whole listing if one folder in it has no time.
+            (DAV, "getlastmodified") => fmt_http_date(metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH)),
             (DAV, "lockdiscovery") => locks.iter().map(active_lock).collect(),
             (DAV, "resourcetype") if metadata.is_folder => "<D:collection/>".to_owned(),
             (DAV, "resourcetype") => String::new(),
