@@ -73,9 +73,6 @@ const METHODS: [&str; 13] = [
     "UNLOCK",
 ];
 
-/// The body of a `GET` of a folder.
-const FOLDER_NOTICE: &str = "This is a folder. Open it with a WebDAV client.\n";
-
 /// Whether a request is `OPTIONS /`. Windows sends it, without a password, before it maps any path of a server.
 pub fn is_discovery(head: &Parts) -> bool {
     head.method == Method::OPTIONS && head.uri.path() == "/"
@@ -163,7 +160,7 @@ async fn answer(mut tree: Tree, head: Parts, body: Body) -> Response {
                 .strip_prefix(DRIVE)
                 .principal(tree.caller.id.to_string())
                 .locksystem(Box::new(LockedPaths::new(tree.clone())))
-                .filesystem(Box::new(tree))
+                .filesystem(Box::new(tree.clone()))
                 .read_buf_size(PIECE)
                 .build_handler();
             let body = StreamBody::new(body.map_ok(Frame::data));
@@ -176,10 +173,15 @@ async fn answer(mut tree: Tree, head: Parts, body: Body) -> Response {
             }
         }
     };
-    // The library redirects or refuses only the read of a folder. Clients send it to find out whether the folder exists.
+    // The library redirects or refuses only the read of a folder.
     let reads = matches!(method, Method::GET | Method::HEAD);
     if reads && matches!(status, StatusCode::FOUND | StatusCode::METHOD_NOT_ALLOWED) {
-        return FOLDER_NOTICE.into_response();
+        if method == Method::HEAD {
+            // Clients only ask whether the folder exists, which takes no listing.
+            return warp::reply::with_header(StatusCode::OK, header::CONTENT_TYPE, propfind::HTML)
+                .into_response();
+        }
+        return propfind::index(tree).await.unwrap_or_else(Failure::into_response);
     }
     if sets_mtime && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {
         headers.insert(mtime::HEADER, HeaderValue::from_static("accepted"));

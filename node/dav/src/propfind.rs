@@ -1,5 +1,5 @@
 //! `PROPFIND` (RFC 4918, section 9.1). The library's own leaves out missing properties, the quotes of ETags and, without
-//! `Depth`, the resource itself.
+//! `Depth`, the resource itself. Also the page of links that a folder's `GET` returns.
 //!
 //! Invariant: a listing that lacks names never looks complete, because a client would delete its own copies of them.
 
@@ -16,11 +16,12 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_http::error::Failure;
 use kepler_http::routes::DRIVE;
 use kepler_records::lock::Lock;
-use kepler_service::ReadError;
+use kepler_service::{Freshness, ReadError};
 use sync_wrapper::SyncStream;
 use warp::http::request::Parts;
 use warp::http::{HeaderMap, HeaderValue, StatusCode, header};
 use warp::reply::{Reply as _, Response};
+use xml::escape::escape_str_attribute;
 
 use self::multistatus::{Multistatus, Resource};
 use self::selection::Selection;
@@ -34,6 +35,10 @@ use crate::tree::space::DriveSpace;
 const HELD_BACK: usize = 1 << 20;
 
 const XML: &str = "application/xml; charset=utf-8";
+
+pub(crate) const HTML: &str = "text/html; charset=utf-8";
+
+const INDEX_START: &str = "<!DOCTYPE html>\n<title>WebDAV folder</title>\n<ul>\n";
 
 /// The body of the 403 after which clients walk a tree folder by folder.
 const FINITE_DEPTH: &str =
@@ -49,7 +54,31 @@ pub(crate) async fn answer(mut tree: Tree, head: Parts, body: &[u8]) -> Result<R
         Ok(head) => head,
         Err(status) => return Ok(status.into_response()),
     };
-    let mut response = match list(tree, &head, selection).await {
+    finish(list(tree, &head, selection).await)
+}
+
+/// Answers the `GET` of a folder with a link to each entry. lftp takes any page for the folder's listing.
+///
+/// # Errors
+/// 503 without a majority.
+pub(crate) async fn index(mut tree: Tree) -> Result<Response, Failure> {
+    tree.freshness = Freshness::Acknowledged;
+    let folder = tree.path.clone();
+    let links = tree.entries(&folder).map_ok(move |Entry { name, metadata, .. }| {
+        let href = href(&child_path(&folder, &name), metadata.is_folder);
+        format!("<li><a href=\"{}\">{}</a></li>\n", escape_str_attribute(&href), escape_str_attribute(&name))
+    });
+    let end = stream::iter([Ok("</ul>\n".to_owned())]);
+    finish(respond(StatusCode::OK, HTML, INDEX_START.to_owned(), links.chain(end).boxed()).await)
+}
+
+fn child_path(folder: &str, name: &str) -> String {
+    if folder.is_empty() { name.to_owned() } else { format!("{folder}/{name}") }
+}
+
+/// The answer for a listing or its failure, which no cache may reuse.
+fn finish(listing: FsResult<Response>) -> Result<Response, Failure> {
+    let mut response = match listing {
         Ok(response) => response,
         Err(FsError::NotFound) => StatusCode::NOT_FOUND.into_response(),
         Err(FsError::Forbidden) => StatusCode::FORBIDDEN.into_response(),
@@ -91,7 +120,7 @@ async fn list(tree: Tree, head: &Parts, selection: Selection) -> FsResult<Respon
         _ => describe(tree.entries(&path), path.clone(), locks, multistatus),
     };
     let end = stream::iter([Ok(multistatus::END.to_owned())]);
-    let mut response = respond(start, entries.chain(end).boxed()).await?;
+    let mut response = respond(StatusCode::MULTI_STATUS, XML, start, entries.chain(end).boxed()).await?;
     if is_folder && !head.uri.path().ends_with('/') {
         let location = HeaderValue::try_from(href(&path, true)).expect("it is percent-encoded");
         response.headers_mut().insert(header::CONTENT_LOCATION, location);
@@ -122,7 +151,7 @@ fn describe(
     let state = (entries, folder, locks, multistatus);
     let responses = stream::try_unfold(state, |(mut entries, folder, mut locks, multistatus)| async move {
         let Some(Entry { name, metadata, custom }) = entries.try_next().await? else { return Ok(None) };
-        let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
+        let path = child_path(&folder, &name);
         let resource = Resource { locks: locks.covering(&path).await?, path, metadata, custom, space: None };
         let xml = multistatus.response(&resource);
         Ok(Some((xml, (entries, folder, locks, multistatus))))
@@ -130,8 +159,13 @@ fn describe(
     responses.boxed()
 }
 
-/// A 207 with this body. A failure after [`HELD_BACK`] bytes breaks it off.
-async fn respond(mut start: String, rest: BoxStream<'static, FsResult<String>>) -> FsResult<Response> {
+/// A response with this body. A failure after [`HELD_BACK`] bytes breaks it off.
+async fn respond(
+    status: StatusCode,
+    media_type: &'static str,
+    mut start: String,
+    rest: BoxStream<'static, FsResult<String>>,
+) -> FsResult<Response> {
     let mut rest = rest.fuse();
     while start.len() < HELD_BACK
         && let Some(piece) = rest.try_next().await?
@@ -141,8 +175,8 @@ async fn respond(mut start: String, rest: BoxStream<'static, FsResult<String>>) 
     let pieces = stream::iter([Ok(start)]).chain(rest).map_ok(Bytes::from);
     let body = pieces.map_err(|_| io::Error::other("a WebDAV listing is incomplete"));
     let mut response = warp::reply::stream(SyncStream::new(body)).into_response();
-    *response.status_mut() = StatusCode::MULTI_STATUS;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(XML));
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
     Ok(response)
 }
 
