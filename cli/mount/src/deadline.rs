@@ -13,6 +13,8 @@ use anyhow::Result;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::interrupt::interruptible;
+
 /// How long a call waits for an answer.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -124,7 +126,7 @@ pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T
             note_timeout();
             return Err(DeadlineError { was_sent: true }.into());
         }
-        if let Ok(result) = tokio::time::timeout_at(deadline, &mut request).await {
+        if let Ok(result) = interruptible(tokio::time::timeout_at(deadline, &mut request)).await? {
             extend(begun.elapsed().min(transfer));
             return result;
         }

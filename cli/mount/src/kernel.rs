@@ -23,6 +23,7 @@ use tokio::runtime::Handle;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::{CACHE_TTL, Stat};
+use super::interrupt::{self, NO_THREAD};
 use super::listing::{FolderEntry, Listing};
 use super::opened::StatChange;
 use super::reader::SequentialRun;
@@ -82,17 +83,30 @@ impl Kernel {
 
     /// Polls a request once on this thread, and spawns a task only if it has to wait. Most reads and writes finish at once,
     /// faster than another thread could wake.
-    fn run<F: Future<Output = ()> + Send + 'static>(&self, answer: impl FnOnce(Arc<Drive>) -> F) {
+    fn run<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        thread: u32,
+        answer: impl FnOnce(Arc<Drive>) -> F,
+    ) {
         let _within = self.runtime.enter();
-        let mut answer = self.drive.deadlines.call(answer(Arc::clone(&self.drive))).boxed();
+        let call = self.drive.deadlines.call(answer(Arc::clone(&self.drive)));
+        let mut answer = interrupt::scope(thread, call).boxed();
         if (&mut answer).now_or_never().is_none() {
             self.runtime.spawn(answer);
         }
     }
 
-    fn make(&self, parent: INodeNo, name: &OsStr, stat: Stat, target: Option<Vec<u8>>, reply: ReplyEntry) {
+    fn make(
+        &self,
+        thread: u32,
+        parent: INodeNo,
+        name: &OsStr,
+        stat: Stat,
+        target: Option<Vec<u8>>,
+        reply: ReplyEntry,
+    ) {
         let name = utf8_name(name);
-        self.run(|drive| async move {
+        self.run(thread, |drive| async move {
             let made = async { drive.make(parent.0, &name?, stat, target.as_deref()).await };
             replies::entry(reply, made.await.map(|made| (made, CACHE_TTL)));
         });
@@ -121,7 +135,7 @@ impl Filesystem for Kernel {
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = utf8_name(name);
         let thread = request.pid();
-        self.run(|drive| async move {
+        self.run(thread, |drive| async move {
             replies::entry(reply, async { drive.lookup(parent.0, &name?, thread).await }.await)
         });
     }
@@ -163,9 +177,9 @@ impl Filesystem for Kernel {
         };
         let change = StatChange { size, mode, mtime: mtime.map(when), atime: atime.map(when) };
         let by_name = handle.is_none().then(|| request.pid());
-        self.run(
-            |drive| async move { replies::attributes(reply, drive.change(number.0, change, by_name).await) },
-        );
+        self.run(request.pid(), |drive| async move {
+            replies::attributes(reply, drive.change(number.0, change, by_name).await)
+        });
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -174,7 +188,7 @@ impl Filesystem for Kernel {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -186,12 +200,12 @@ impl Filesystem for Kernel {
         if !rustix::fs::FileType::from_raw_mode(mode).is_file() {
             return reply.error(Errno::EPERM);
         }
-        self.make(parent, name, Stat::new(FileType::RegularFile, mode), None, reply);
+        self.make(request.pid(), parent, name, Stat::new(FileType::RegularFile, mode), None, reply);
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -199,12 +213,12 @@ impl Filesystem for Kernel {
         _: Owner,
         reply: ReplyEntry,
     ) {
-        self.make(parent, name, Stat::new(FileType::Directory, mode), None, reply);
+        self.make(request.pid(), parent, name, Stat::new(FileType::Directory, mode), None, reply);
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
@@ -212,26 +226,26 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let target = target.as_os_str().as_bytes().to_vec();
-        self.make(parent, name, Stat::new(FileType::Symlink, 0o777), Some(target), reply);
+        self.make(request.pid(), parent, name, Stat::new(FileType::Symlink, 0o777), Some(target), reply);
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = utf8_name(name);
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             replies::done(reply, async { drive.delete(parent.0, &name?).await }.await)
         });
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = utf8_name(name);
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             replies::done(reply, async { drive.delete_folder(parent.0, &name?).await }.await)
         });
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         from: &OsStr,
         new_parent: INodeNo,
@@ -246,7 +260,7 @@ impl Filesystem for Kernel {
         let from = utf8_name(from);
         let to = utf8_name(to);
         let replace = flags.is_empty();
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             let renamed = async { drive.rename((parent.0, &from?), (new_parent.0, &to?), replace).await };
             replies::done(reply, renamed.await);
         });
@@ -268,7 +282,7 @@ impl Filesystem for Kernel {
         let thread = request.pid();
         let handles = Arc::clone(&self.handles);
         let is_sync = has_flag(flags.0, OFlags::SYNC);
-        self.run(|drive| async move {
+        self.run(thread, |drive| async move {
             match drive.open(number.0, thread, writes).await {
                 Ok(is_cache_valid) => {
                     how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_valid);
@@ -301,7 +315,7 @@ impl Filesystem for Kernel {
         let is_sync = has_flag(flags, OFlags::SYNC);
         let writer = Some(request.pid());
         let handles = Arc::clone(&self.handles);
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {
                     let handle =
@@ -315,7 +329,7 @@ impl Filesystem for Kernel {
 
     fn read(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -332,9 +346,9 @@ impl Filesystem for Kernel {
             }
             _ => return reply.error(Errno::EBADF),
         };
-        self.run(
-            |drive| async move { replies::data(reply, drive.read(number.0, offset, size, pattern).await) },
-        );
+        self.run(request.pid(), |drive| async move {
+            replies::data(reply, drive.read(number.0, offset, size, pattern).await)
+        });
     }
 
     fn write(
@@ -344,7 +358,7 @@ impl Filesystem for Kernel {
         handle: FileHandle,
         offset: u64,
         data: &[u8],
-        _: WriteFlags,
+        flags: WriteFlags,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
@@ -354,8 +368,10 @@ impl Filesystem for Kernel {
         {
             *writer = request.pid();
         }
+        // The kernel does not repeat the write of a mapped page, so that must not be interrupted.
+        let thread = if flags.contains(WriteFlags::FUSE_WRITE_CACHE) { NO_THREAD } else { request.pid() };
         let bytes = data.to_vec();
-        self.run(|drive| async move {
+        self.run(thread, |drive| async move {
             match drive.write(number.0, offset, &bytes).await {
                 Ok(()) => reply.written(u32::try_from(bytes.len()).unwrap_or(u32::MAX)),
                 Err(error) => reply.error(error),
@@ -388,7 +404,7 @@ impl Filesystem for Kernel {
             *writer = request.pid();
             must_sync |= *is_sync;
         }
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             let copy = async {
                 let copied = drive.copy(from.0, to.0, to_offset, length).await?;
                 if must_sync {
@@ -407,11 +423,18 @@ impl Filesystem for Kernel {
         // A reader's close must not publish what another program is still writing.
         let Some(writer) = self.handles.writer(handle) else { return reply.ok() };
         let closer = request.pid();
-        self.run(|drive| async move { replies::done(reply, drive.close(number.0, closer, writer).await) });
+        self.run(closer, |drive| async move {
+            let closed = drive.close(number.0, closer, writer).await;
+            // Many programs take `EINTR` from `close` for success.
+            replies::done(
+                reply,
+                closed.map_err(|error| if error == Errno::EINTR { Errno::EIO } else { error }),
+            );
+        });
     }
 
-    fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.run(|drive| async move { replies::done(reply, drive.flush(number.0).await) });
+    fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.run(request.pid(), |drive| async move { replies::done(reply, drive.flush(number.0).await) });
     }
 
     fn release(
@@ -426,7 +449,7 @@ impl Filesystem for Kernel {
     ) {
         let closed = self.handles.open.lock().remove(&handle.0);
         if let Some(OpenHandle::File { writer: Some(_), .. }) = closed {
-            self.run(|drive| async move { drive.release(number.0).await });
+            self.run(NO_THREAD, |drive| async move { drive.release(number.0).await });
         }
         // No program waits for this reply, but the kernel limits the number of background requests.
         reply.ok();
@@ -438,7 +461,7 @@ impl Filesystem for Kernel {
 
     fn readdirplus(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -448,7 +471,7 @@ impl Filesystem for Kernel {
             Some(OpenHandle::Folder(listing)) => Arc::clone(listing),
             _ => return reply.error(Errno::EBADF),
         };
-        self.run(|drive| async move {
+        self.run(request.pid(), |drive| async move {
             let add = |FolderEntry { name, attributes, ttl, next }: FolderEntry<'_>| {
                 reply.add(attributes.ino, next, name, &ttl, &attributes, Generation(0))
             };
@@ -469,8 +492,8 @@ impl Filesystem for Kernel {
         reply.ok();
     }
 
-    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        self.run(|drive| async move {
+    fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
+        self.run(request.pid(), |drive| async move {
             let space = deadline::limit(Duration::ZERO, drive.store.space().map(Ok)).await;
             replies::space(reply, space.ok().flatten());
         });

@@ -10,7 +10,7 @@
 //! | `folder_times`, `feed` | when the names in a folder last changed, here or elsewhere |
 //! | `spool`, `ranges`, `state` | unpublished writes on the local disk |
 //! | `reader`, `cache` | reads, read-ahead and the chunk cache |
-//! | `store`, `retry`, `deadline` | requests to the nodes |
+//! | `store`, `retry`, `deadline`, `interrupt` | requests to the nodes, and how long a call waits |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -23,6 +23,7 @@ mod drive;
 mod feed;
 mod folder_times;
 mod inode;
+mod interrupt;
 mod kernel;
 mod listing;
 mod locks;

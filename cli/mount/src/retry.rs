@@ -11,6 +11,7 @@ use kepler_requests::{Effect, ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::is_outdated;
 
 use super::deadline::{self, CALL_TIMEOUT, DeadlineError};
+use super::interrupt::{InterruptError, interruptible};
 
 /// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -36,7 +37,7 @@ impl Retry {
         if self.failing_since.get_or_insert_with(Instant::now).elapsed() < CALL_TIMEOUT
             && !deadline::has_passed()
         {
-            tokio::time::sleep(PAUSE).await;
+            interruptible(tokio::time::sleep(PAUSE)).await?;
             if !deadline::has_passed() {
                 return Ok(());
             }
@@ -63,6 +64,7 @@ impl Retry {
 pub fn effect(error: &Error) -> Effect {
     match error.downcast_ref() {
         Some(DeadlineError { was_sent: true }) => Effect::Unknown,
+        _ if error.is::<InterruptError>() => Effect::Unknown,
         _ => error.effect(),
     }
 }
@@ -82,6 +84,7 @@ pub fn errno(error: Error) -> Errno {
         },
         Some(Failure::NotFound(_)) => Errno::ENOENT,
         Some(Failure::Exists(_)) => Errno::EEXIST,
+        _ if error.is::<InterruptError>() => Errno::EINTR,
         _ => Errno::EIO,
     }
 }

@@ -16,6 +16,7 @@ use super::own_changes::ChangeKind;
 use super::write::entry_of;
 use super::{Entry, MAX_NAME_BYTES, PAGE_NAMES, Store, is_same};
 use crate::deadline;
+use crate::interrupt::interruptible;
 use crate::retry::{Retry, errno};
 
 /// The maximum number of retries when another client writes a name between our lookup and our conditional change.
@@ -159,7 +160,7 @@ impl Store {
         let failed = loop {
             // The duration grows with the folder, so an attempt times out only if the node stops responding.
             let begun = Instant::now();
-            let attempt: Result<_> = rename().await;
+            let attempt: Result<_> = interruptible(Box::pin(rename())).await?;
             deadline::extend(begun.elapsed());
             match attempt {
                 Ok(failed) => break Ok(failed),

@@ -24,6 +24,7 @@ use kepler_transfer::upload::{Change, LARGE, Request, Source, Upload, content_ty
 use super::own_changes::ChangeKind;
 use super::{Entry, Store};
 use crate::deadline;
+use crate::interrupt::interruptible;
 use crate::retry::{self, Retry};
 
 /// The lowest rate, in bytes per second, at which sending a body does not count as waiting.
@@ -164,7 +165,7 @@ impl Writer<'_> {
         );
         if length == size && size >= LARGE {
             // This is a multipart upload, and each part has its own timeout.
-            return upload.await;
+            return interruptible(Box::pin(upload)).await?;
         }
         deadline::limit(Duration::from_secs(length / MIN_UPLOAD_RATE), upload).await
     }
