@@ -73,6 +73,17 @@ impl Drive {
         self.paths.lock(Access::Shared, || Ok([self.path(number)?])).await
     }
 
+    /// Like [`Self::lock_path`], but `None` if the inode has no path. Fails only if the call is interrupted.
+    pub(super) async fn lock_unless_deleted(
+        &self,
+        number: u64,
+    ) -> Result<Option<([String; 1], PathGuard<'_>)>, Errno> {
+        match self.lock_path(number).await {
+            Err(error) if error == Errno::EINTR => Err(error),
+            locked => Ok(locked.ok()),
+        }
+    }
+
     /// Locks the path of `name` in the folder `parent`.
     pub(super) async fn lock_child(
         &self,
@@ -172,7 +183,7 @@ impl Drive {
     pub(super) async fn revalidate(&self, number: u64, thread: u32) -> Result<(), Errno> {
         let retry = self.take_stale_retry(thread);
         // A file that was deleted here has no name to check: it can be reopened only through a descriptor.
-        let Ok(([path], _guard)) = self.lock_path(number).await else { return Ok(()) };
+        let Some(([path], _guard)) = self.lock_unless_deleted(number).await? else { return Ok(()) };
         if retry.is_some_and(|from| from.is_none_or(|from| from == path)) {
             return Ok(());
         }

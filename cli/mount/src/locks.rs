@@ -10,6 +10,8 @@ use kepler_local::paths::is_within;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::interrupt::interruptible;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     Shared,
@@ -55,7 +57,7 @@ impl PathLocks {
                 if self.is_granted(guard.ticket) {
                     break;
                 }
-                released.await;
+                interruptible(released).await?;
             }
             if resolve()? == paths {
                 return Ok((paths, guard));

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -12,6 +13,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::descriptors::is_open_for_writing;
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
+use super::interrupt::interruptible;
 use super::reader::ReadPattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{Part, Spool};
@@ -81,7 +83,7 @@ impl Drive {
         pattern: ReadPattern,
     ) -> Result<Bytes, Errno> {
         let (parts, base) = {
-            let spool = self.spool(number).await?;
+            let spool = interruptible(self.spool(number)).await??;
             let (size, base) =
                 self.tree.lock().get(number).map(|inode| (inode.stat.size, inode.base.clone()))?;
             let range = offset.min(size)..offset.saturating_add(length.into()).min(size);
@@ -95,8 +97,8 @@ impl Drive {
             match part {
                 Part::Here(bytes) => pieces.push(bytes),
                 Part::InBase(range) => {
-                    let read = self.reader.read(base.as_ref().ok_or(Errno::EIO)?, range, pattern).await;
-                    pieces.extend(read.map_err(|_| Errno::EIO)?);
+                    let read = pin!(self.reader.read(base.as_ref().ok_or(Errno::EIO)?, range, pattern));
+                    pieces.extend(interruptible(read).await?.map_err(|_| Errno::EIO)?);
                 }
             }
         }
@@ -115,6 +117,10 @@ impl Drive {
 
     /// Blocks publishing until this range is rewritten or truncated away.
     fn note_failed_write(&self, number: u64, range: Range<u64>, error: Errno) -> Result<(), Errno> {
+        // An interrupted write never reached the spool, so the earlier ones are intact.
+        if error == Errno::EINTR {
+            return Ok(());
+        }
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         inode.unwritten.add(range);
@@ -175,7 +181,7 @@ impl Drive {
         bytes: impl FnOnce(&mut Spool) -> io::Result<()>,
         note: impl FnOnce(&mut Inode),
     ) -> Result<(), Errno> {
-        let mut slot = self.spool(number).await?;
+        let mut slot = interruptible(self.spool(number)).await??;
         let spool = match &mut *slot {
             Some(spool) => spool,
             None => {

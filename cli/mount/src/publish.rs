@@ -4,6 +4,7 @@
 //! written the file meanwhile, ours becomes a conflict copy. A file with a failed write is never published.
 
 use std::ops::Range;
+use std::pin::pin;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -17,6 +18,7 @@ use kepler_transfer::upload::OversizedBodyError;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
+use super::interrupt::interruptible;
 use super::reader::{MissingChunk, ReadPattern};
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
@@ -57,7 +59,7 @@ impl Drive {
                 return Ok(());
             }
         }
-        let Ok(_guard) = self.lock_path(number).await else { return Ok(()) };
+        let Some(_guard) = self.lock_unless_deleted(number).await? else { return Ok(()) };
         self.publish(number, PublishTrigger::Now).await
     }
 
@@ -76,7 +78,7 @@ impl Drive {
             Ok(path) => self.detach_copies(&path).await,
             Err(_) => Ok(()),
         };
-        let mut slot = self.spool(number).await?;
+        let mut slot = interruptible(self.spool(number)).await??;
         let Some(spool) = &mut *slot else { return Ok(()) };
         let (failed_write, is_being_written) =
             self.tree.lock().get(number).map(|inode| (inode.failed_write(), inode.is_being_written()))?;
@@ -121,7 +123,7 @@ impl Drive {
     pub(super) async fn detach_copies(&self, path: &str) -> Result<()> {
         let copies = self.tree.lock().copies_of(path);
         for number in copies {
-            let Ok(mut slot) = self.spool(number).await else { continue };
+            let Ok(mut slot) = interruptible(self.spool(number)).await? else { continue };
             let Some(spool) = slot.as_mut().filter(|spool| spool.origin.is_some()) else { continue };
             let problem = match self.tree.lock().get(number) {
                 Ok(inode) if inode.failed_write().is_none() => inode.problem.clone(),
@@ -277,7 +279,8 @@ impl Drive {
         let begun = Instant::now();
         let mut lost = Vec::new();
         for part in cut(parts, FILL_BYTES) {
-            match self.reader.read(base, part.clone(), ReadPattern::Sequential).await {
+            let read = pin!(self.reader.read(base, part.clone(), ReadPattern::Sequential));
+            match interruptible(read).await? {
                 Ok(bytes) => spool.write(part.start, &bytes.concat())?,
                 Err(_) if is_collected => lost.push(part),
                 // Without history, a node still knows a replaced version after its chunks were collected.
