@@ -3,27 +3,15 @@
 use std::env::var_os;
 use std::io;
 
+use kepler_api::SettingsSource;
 use rustix::process::{getegid, geteuid};
 
-/// Where the node's settings are changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SettingsSource {
-    /// By `sudo kepler init`.
-    SystemService,
-    /// By `kepler init --user`.
-    UserFile,
-    /// In the variables or flags that it is started with, as in a container.
-    Environment,
-}
-
-impl SettingsSource {
-    /// `kepler` names the source when it starts a node. systemd sets `INVOCATION_ID`.
-    pub fn of_this_process() -> Self {
-        match var_os("KEPLER_SETTINGS_SOURCE") {
-            Some(source) if source == "user-file" => Self::UserFile,
-            None if var_os("INVOCATION_ID").is_some() => Self::SystemService,
-            _ => Self::Environment,
-        }
+/// `kepler` names the source when it starts a node. systemd sets `INVOCATION_ID`.
+pub fn settings_source() -> SettingsSource {
+    match var_os("KEPLER_SETTINGS_SOURCE") {
+        Some(source) if source == "user-file" => SettingsSource::UserFile,
+        None if var_os("INVOCATION_ID").is_some() => SettingsSource::SystemService,
+        _ => SettingsSource::Environment,
     }
 }
 

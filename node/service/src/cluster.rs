@@ -152,6 +152,8 @@ pub struct Cluster {
     /// When a member last said that this node's id is taken.
     id_refused_at: Mutex<Option<Instant>>,
     onsets: Mutex<Onsets>,
+    /// What the members said in the latest health check.
+    settings_sources: Mutex<BTreeMap<NodeId, api::SettingsSource>>,
     assessment: tokio::sync::Mutex<Option<redundancy::Assessment>>,
 }
 
@@ -176,6 +178,7 @@ impl Cluster {
             indispensable: Mutex::default(),
             id_refused_at: Mutex::default(),
             onsets: Mutex::default(),
+            settings_sources: Mutex::default(),
             assessment: tokio::sync::Mutex::default(),
         }
     }
@@ -561,6 +564,10 @@ impl Cluster {
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);
         let (nodes, conditions) = NodeReport::split(self.members.health(asked, &view).await);
+        *self.settings_sources.lock() = conditions
+            .iter()
+            .filter_map(|(node, condition)| Some((*node, condition.settings_source?)))
+            .collect();
         let keys_at_risk = self.keys.at_risk().await;
         let mut failed = FailedReads::default();
         let keeps_history = self.handles.store.catalog().keeps_history().await;

@@ -5,7 +5,7 @@ use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Health, Space};
+use crate::{Health, SettingsSource, Space};
 
 /// `GET /v1/summary`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -165,12 +165,15 @@ pub struct MachinePresence {
     pub state: MachineState,
     /// When it was switched off, or when an unreachable one was last heard, RFC 3339. Null if that is unknown.
     pub since: Option<UnixMillis>,
+    /// Where its settings are changed; absent if it has not said so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings_source: Option<SettingsSource>,
 }
 
 impl MachinePresence {
     /// A machine in this state.
     pub const fn new(id: NodeId, state: MachineState, since: Option<UnixMillis>) -> Self {
-        Self { id, state, since }
+        Self { id, state, since, settings_source: None }
     }
 }
 

@@ -56,7 +56,11 @@ impl Cluster {
                 last_backup,
                 failed_backups: &failed_backups,
             };
-            health::summarize(facts, health)
+            let mut report = health::summarize(facts, health);
+            for machine in &mut report.summary.machines {
+                machine.settings_source = self.settings_sources.lock().get(&machine.id).copied();
+            }
+            report
         })
     }
 }

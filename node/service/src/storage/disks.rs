@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use futures::future::BoxFuture;
-use kepler_api::{DiskRequest, NodeDisks};
-use kepler_base::installation::{SettingsSource, explain_denied_folder};
+use kepler_api::{DiskRequest, NodeDisks, SettingsSource};
+use kepler_base::installation::{explain_denied_folder, settings_source};
 use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
 use kepler_replication::Handles;
 use kepler_store::DiskCommandError;
@@ -130,10 +130,10 @@ impl MemberDisks {
     /// The asker turns [`DiskAnswer::UnlistedFolder`] into a `kepler init` command, which cannot change an environment.
     fn unlisted_folder(&self, path: &Path) -> DiskAnswer {
         let listed = self.backup_dirs.iter().map(|folder| folder.display().to_string()).collect();
-        match SettingsSource::of_this_process() {
+        match settings_source() {
             SettingsSource::SystemService => DiskAnswer::UnlistedFolder { listed, is_system_service: true },
             SettingsSource::UserFile => DiskAnswer::UnlistedFolder { listed, is_system_service: false },
-            SettingsSource::Environment => DiskAnswer::Failed(format!(
+            _ => DiskAnswer::Failed(format!(
                 "{} is not in a folder of {}'s BACKUP_DIRS setting: add it to that environment variable, and restart \
                  the node. A container also needs the folder as a volume",
                 path.display(),

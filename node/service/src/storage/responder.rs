@@ -160,6 +160,7 @@ impl Responder {
         let NodeReport { mut health, mut condition } = self.replicator.health().await?;
         condition.write_failure = self.store.chunks().write_failure().await;
         condition.has_new_cluster_setting = kepler_base::installation::has_new_cluster_setting();
+        condition.settings_source = Some(kepler_base::installation::settings_source());
         match self.expiry_clock.jump_ms().await {
             Ok(jump) => condition.clock_jump_ms = jump,
             Err(error) => warn!(%error, "health lacks the state of the clock"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kepler_api::{NodeHealth, Waiting};
+use kepler_api::{NodeHealth, SettingsSource, Waiting};
 use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
@@ -37,6 +37,9 @@ pub struct NodeCondition {
     #[n(7)]
     #[cbor(default, skip_if = "std::ops::Not::not")]
     pub has_new_cluster_setting: bool,
+    /// Where its settings are changed.
+    #[n(8)]
+    pub settings_source: Option<SettingsSource>,
 }
 
 impl NodeCondition {
@@ -157,6 +160,7 @@ mod tests {
         let condition = NodeCondition {
             fill: Some(FillStage::Searching),
             write_failure: Some("read-only".to_owned()),
+            settings_source: Some(SettingsSource::UserFile),
             ..NodeCondition::default()
         };
         let report = NodeReport { health: health.clone(), condition };
