@@ -97,8 +97,9 @@ impl Draft {
             Some(name) => format!("{name} cannot change once the node has run; nothing was changed"),
             None if self.data_dir() == data_dir => return Ok(()),
             None => format!(
-                "the node's data is in {}: to move it, run `kepler stop`, move the folder, and repeat this command",
-                data_dir.display()
+                "the node's data is in {}: to move it, run `{}`, move the folder, and repeat this command",
+                data_dir.display(),
+                self.service.command_line("stop")
             ),
         };
         Err(Failure::Usage(why))

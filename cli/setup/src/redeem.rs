@@ -96,8 +96,8 @@ pub fn redeem(
                 "Most members must be up: check `kepler health` on one of them, then repeat this command."
             } else {
                 "Check that the node there is running, and that firewalls let this TCP port through. If that machine is behind \
-                 another router,\nforward its TCP and UDP ports, run `kepler init --address PUBLIC_NAME` on it, and make a new \
-                 invitation."
+                 another router,\nforward its TCP and UDP ports, run `kepler init --address PUBLIC_NAME` on it (in a \
+                 container, set ADVERTISE_ADDR), and make a new invitation."
             };
             return Err(Failure::Unavailable(format!(
                 "no member could redeem the invitation:{misses}\n{advice}"

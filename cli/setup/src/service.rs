@@ -266,6 +266,15 @@ impl Service {
         matches!(self.manager, Manager::Systemd(_))
     }
 
+    /// What a person types to apply `verb`, such as `start`, to this node.
+    pub fn command_line(&self, verb: &str) -> String {
+        match self.manager {
+            Manager::Systemd(_) => format!("sudo kepler {verb}"),
+            Manager::Background { .. } if is_packaged() => format!("kepler {verb} --user"),
+            Manager::Background { .. } => format!("kepler {verb}"),
+        }
+    }
+
     /// The log file, or the command that shows the log.
     pub fn log(&self) -> String {
         match &self.manager {

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use indicatif::HumanDuration;
-use kepler_protocol::api::endpoint::{GetHealth, GetSummary};
-use kepler_protocol::api::{Health, HealthStatus, NodeHealth, SummaryReport};
+use kepler_protocol::api::endpoint::{GetHealth, GetStatus, GetSummary};
+use kepler_protocol::api::{Health, HealthStatus, NodeHealth, SettingsSource, SummaryReport};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, is_terminal, size, table, visible};
 
@@ -62,6 +62,13 @@ pub async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
         Err(error) if error.status() == Some(404) => Ok(None),
         report => report.map(Some),
     }
+}
+
+/// Where the settings of the answering node are changed. It only words advice, so a failure is `None`.
+pub async fn fetch_settings_source(client: &Client) -> Option<SettingsSource> {
+    let status = client.call(GetStatus).send().await.ok()?;
+    let report = fetch_summary(client).await.ok()??;
+    report.summary.machines.iter().find(|machine| machine.id == status.id)?.settings_source
 }
 
 /// A terminal gets the summary's wording, in which a machine that stopped cleanly is switched off and not dead.

@@ -39,12 +39,16 @@ pub async fn init(
     Init { setup: mut flags, mut https, authority }: Init,
     given: LoginOptions,
 ) -> Result<()> {
-    let (name, is_offered) = {
+    let (name, is_offered, init) = {
         let draft = Draft::open(&flags)?;
         let name = draft.settings.get("ADVERTISE_ADDR").filter(|name| name.parse::<IpAddr>().is_err());
         let is_public =
             name.as_ref().is_some_and(|name| !is_private_host(name) && !name.contains(['/', ':']));
-        (name, is_public && draft.is_new() && draft.settings.get("TLS_CERT_FILE").is_none())
+        (
+            name,
+            is_public && draft.is_new() && draft.settings.get("TLS_CERT_FILE").is_none(),
+            draft.service.command_line("init"),
+        )
     };
     let Some(name) = name.filter(|_| https || is_offered) else {
         ensure!(
@@ -62,7 +66,7 @@ pub async fn init(
     }
     if !https {
         found(output, flags, given).await?;
-        output.note(&format!("{offer}, and run `kepler init --address {name} --https`."));
+        output.note(&format!("{offer}, and run `{init} --address {name} --https`."));
         return Ok(());
     }
     let request = super::https::request(name, authority)?;
@@ -229,9 +233,15 @@ async fn ask_for_welcome(
 
 /// The node of a machine that has left stays off until someone asks it to join.
 fn refuse_if_left(service: &Service, settings: &Settings) -> Result<(), Failure> {
-    let why = "this machine has left its cluster: `kepler join` with a new invitation makes it a member again, and \
-               `kepler reset` removes its data and secrets";
-    if service.has_left(settings) { Err(Failure::Exists(why.to_owned())) } else { Ok(()) }
+    if !service.has_left(settings) {
+        return Ok(());
+    }
+    let join = service.command_line("join");
+    let reset = service.command_line("reset");
+    Err(Failure::Exists(format!(
+        "this machine has left its cluster: `{join}` with a new invitation makes it a member again, and `{reset}` \
+         removes its data and secrets"
+    )))
 }
 
 /// Names the lines of the settings file that have no effect, and the paths that are unusable. The node starts anyway.
@@ -278,8 +288,9 @@ pub fn start(output: &Output, scope: Scope) -> Result<()> {
     let data_dir = service.data_dir(&settings);
     if !was_running && settings.get("CLUSTER_ID").is_some() && !holds_node(&data_dir) {
         let text = format!(
-            "the data directory {} is empty: unless its disk is new, run `kepler stop` and mount the disk",
-            data_dir.display()
+            "the data directory {} is empty: unless its disk is new, run `{}` and mount the disk",
+            data_dir.display(),
+            service.command_line("stop")
         );
         output.warn(&json!({ "type": "empty-data-dir", "path": data_dir.to_string_lossy() }), &text);
     }

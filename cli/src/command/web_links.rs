@@ -5,7 +5,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use anyhow::Result;
 use kepler_protocol::access::{Caller, KeyId, Right};
 use kepler_protocol::api::endpoint::{CreateSignIn, GetAddress, GetLogin, GetMe, GetSetup};
-use kepler_protocol::api::{AddressInfo, CreatedSignIn, Me, NewSignIn, SETUP_KEY_NAME, setup_link};
+use kepler_protocol::api::{
+    AddressInfo, CreatedSignIn, Me, NewSignIn, SETUP_KEY_NAME, SettingsSource, setup_link,
+};
 use kepler_requests::{Client, ErrorExt as _, address};
 use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
@@ -98,10 +100,11 @@ impl Base {
     /// Says so if a link does not work everywhere.
     pub fn note_reach(&self, output: &Output) {
         if self.is_local {
-            output.note(
-                "this link works only on this machine: open the node to your home with `kepler init --set HTTP_BIND_ADDR=0.0.0.0`, \
-                 or set PUBLIC_URL to an address that the recipient can reach"
-            );
+            let advice = SettingsSource::advice(None, &["HTTP_BIND_ADDR=0.0.0.0"]);
+            output.note(&format!(
+                "this link works only on this machine: to open the node to your home, {advice}, or set PUBLIC_URL to an \
+                 address that the recipient can reach"
+            ));
         } else if address::is_private(&self.url) {
             output.note(
                 "this link works only at home; after `kepler https enable NAME`, new links work everywhere",

@@ -2,6 +2,7 @@
 
 use kepler_api as api;
 use kepler_api::endpoint::{DisableHttps, EnableHttps, GetHttps, RenewHttps, StartFollowing, StopFollowing};
+use kepler_base::installation::settings_source;
 use kepler_types::access::Right;
 use warp::http::StatusCode;
 
@@ -16,12 +17,12 @@ pub(crate) async fn get(call: Call, _: GetHttps) -> Result<api::HttpsStatus, Fai
 pub(crate) fn check_reachable(call: &Call) -> Result<(), Failure> {
     let is_closed = call.shared.config.bound.is_some_and(|bound| bound.ip().is_loopback());
     if is_closed && call.caller.may_all(Right::Admin, "") {
-        return Err(Failure::new(
-            StatusCode::CONFLICT,
-            "conflict",
-            "this node listens on its own machine only, so no CA can reach it: first run \
-             `kepler init --set HTTP_BIND_ADDR=::` there, or with `0.0.0.0` on a machine without IPv6",
-        ));
+        let advice = api::SettingsSource::advice(Some(settings_source()), &["HTTP_BIND_ADDR=::"]);
+        let detail = format!(
+            "this node listens on its own machine only, so no CA can reach it: there, first {advice}. Without IPv6, \
+             the address is `0.0.0.0`"
+        );
+        return Err(Failure::new(StatusCode::CONFLICT, "conflict", detail));
     }
     Ok(())
 }

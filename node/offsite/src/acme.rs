@@ -269,9 +269,9 @@ async fn resolve(name: &str) -> Vec<IpAddr> {
 fn reachability_advice(addresses: &[IpAddr]) -> String {
     match addresses.first() {
         Some(address) if addresses.iter().all(IpAddr::is_ipv6) => format!(
-            "the name has only IPv6, so the node with the address {address} must itself listen on IPv6 port 443: run \
-             `kepler init --set HTTP_BIND_ADDR=:: --set HTTP_PORT=443` there, and open that port in \
-             your router's firewall"
+            "the name has only IPv6, so the node with the address {address} must itself listen on IPv6 port 443: open \
+             that port in your router's firewall, and on that machine {}",
+            kepler_api::SettingsSource::advice(None, &["HTTP_BIND_ADDR=::", "HTTP_PORT=443"])
         ),
         _ => "the name must resolve to your public address, and your router must forward TCP port 443 to a node's HTTP \
               port (3000 by default)"

@@ -332,7 +332,7 @@ fn certificates(survey: &Survey) -> Vec<Finding> {
             Severity::Warning,
             &[],
             problem,
-            "remove the cause, and run `kepler https enable` again, or `kepler https renew`",
+            "remove the cause, and run `kepler https enable NAME` again, or `kepler https renew`",
         )
     });
     expiring.chain(failed).collect()
@@ -439,6 +439,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                settings_source: None,
                 unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
@@ -474,6 +475,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                settings_source: None,
                 unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
@@ -504,6 +506,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                settings_source: None,
                 unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now,
@@ -544,6 +547,7 @@ mod tests {
             https: Err("502".to_owned()),
             shows_usage: true,
             moved_from: None,
+            settings_source: None,
             unanswered_name: None,
             advice: Err("502".to_owned()),
             now: UnixMillis(NOW),

@@ -1,6 +1,6 @@
 //! Explains why a node reaches no other member. One fault at its own end is likelier than one at each of the others.
 
-use kepler_protocol::api::MemberInfo;
+use kepler_protocol::api::{MemberInfo, SettingsSource};
 use kepler_terminal::output::list;
 
 use super::findings::{Finding, Severity, finding};
@@ -32,7 +32,7 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
         let file = &machine.settings_file;
         return here(
             problem,
-            format!("copy it from another member into {file}, and run `kepler stop` and `kepler start`"),
+            format!("copy it from another member into {file}, and run {}", machine.restart_commands),
         );
     }
     if let Some(moved) = changed_address(survey) {
@@ -68,8 +68,11 @@ pub fn changed_address(survey: &Survey) -> Option<Finding> {
     let problem = format!(
         "the address of {id} has changed from {previous}, as with a new router, and it has reached no member since"
     );
-    let fix = "connect all machines to the same network, and run `kepler init --set MDNS=on` on each. If the network \
-               blocks multicast, put another machine's new address into SEEDS, and restart this node";
+    let advice = SettingsSource::advice(survey.settings_source, &["MDNS=on"]);
+    let fix = format!(
+        "connect all machines to the same network, and turn MDNS on for each: on {id}, {advice}. If the network \
+         blocks multicast, put another machine's new address into SEEDS, and restart this node"
+    );
     Some(finding(Severity::Problem, &[id], problem, fix))
 }
 

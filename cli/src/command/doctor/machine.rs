@@ -27,6 +27,9 @@ pub struct Machine {
     /// The node has none of the cluster keys with which it last reached other members.
     pub has_other_key: bool,
     pub settings_file: String,
+    /// The commands that restart the node, in backticks.
+    pub restart_commands: String,
+    init_command: String,
 }
 
 impl Machine {
@@ -34,8 +37,17 @@ impl Machine {
     pub fn examine(client: &Client, given: &LoginOptions) -> Option<Self> {
         let service = Service::find().filter(|_| given.url.is_none() || client.nodes.is_local())?;
         let file = service.settings_file();
-        let mut machine =
-            Self { address: own_address(), settings_file: file.display().to_string(), ..Self::default() };
+        let mut machine = Self {
+            address: own_address(),
+            settings_file: file.display().to_string(),
+            restart_commands: format!(
+                "`{}` and `{}`",
+                service.command_line("stop"),
+                service.command_line("start")
+            ),
+            init_command: service.command_line("init"),
+            ..Self::default()
+        };
         let Ok(settings) = service.settings() else {
             let problem = format!("this machine's node was not examined: {} cannot be read", file.display());
             machine.add(Severity::Note, problem, "run `sudo kepler doctor`");
@@ -64,7 +76,8 @@ impl Machine {
     /// The node answers as its settings say, but not to the saved login.
     pub fn note_stale_login(&mut self) {
         let problem = "the login does not have the port and token of this machine's node".to_owned();
-        self.add(Severity::Warning, problem, "run `kepler init`, which logs you in again");
+        let fix = format!("run `{}`, which logs you in again", self.init_command);
+        self.add(Severity::Warning, problem, fix);
     }
 
     fn add(&mut self, severity: Severity, problem: String, fix: impl Into<String>) {
@@ -72,7 +85,7 @@ impl Machine {
     }
 
     fn check_settings(&mut self, service: &Service, settings: &Settings) {
-        let correct = format!("correct {}, and run `kepler stop` and `kepler start`", self.settings_file);
+        let correct = format!("correct {}, and run {}", self.settings_file, self.restart_commands);
         match service.review(settings) {
             Ok(Ok(review)) => {
                 for mistake in service.mistakes(settings, &review) {
@@ -104,7 +117,10 @@ impl Machine {
             Err(_) => self.add(
                 Severity::Problem,
                 format!("this node's own name {host} does not resolve, so other members may not find it"),
-                "check the internet connection and the dynamic DNS record, or give another with `kepler init --address`",
+                format!(
+                    "check the internet connection and the dynamic DNS record, or give another with `{} --address NAME`",
+                    self.init_command
+                ),
             ),
         }
     }
@@ -112,23 +128,28 @@ impl Machine {
     /// Says why the node is not running, as far as that shows.
     fn explain_stop(&mut self, service: &Service, settings: &Settings) {
         if service.has_left(settings) {
-            let fix = "`kepler join` with a new invitation makes it a member again; `kepler reset` removes its data";
+            let fix = format!(
+                "`{}` with a new invitation makes it a member again; `{}` removes its data",
+                service.command_line("join"),
+                service.command_line("reset")
+            );
             return self.add(Severity::Problem, "this machine has left its cluster".to_owned(), fix);
         }
+        let start = service.command_line("start");
         let data_dir = service.data_dir(settings);
         if settings.get("CLUSTER_ID").is_some() && !holds_node(&data_dir) {
             let problem = format!("the data directory {} holds no node", data_dir.display());
             self.add(
                 Severity::Problem,
                 problem,
-                "mount its disk, or replace it if it is dead, and run `kepler start`",
+                format!("mount its disk, or replace it if it is dead, and run `{start}`"),
             );
         }
         for (port, number) in Port::ALL.into_iter().filter_map(|port| Some((port, settings.port(port).ok()?)))
         {
             if let Err(error) = port.try_listen(number) {
                 let fix = format!(
-                    "stop the program that `ss -lntup` shows there, or change {}; then run `kepler start`",
+                    "stop the program that `ss -lntup` shows there, or change {}; then run `{start}`",
                     port.setting
                 );
                 self.add(Severity::Problem, format!("the node cannot listen on port {number}: {error}"), fix);
@@ -136,13 +157,13 @@ impl Machine {
         }
         match service.last_error() {
             Some(error) => {
-                let fix = format!("mend that, and run `kepler start`; the log is {}", service.log());
+                let fix = format!("mend that, and run `{start}`; the log is {}", service.log());
                 self.add(Severity::Problem, format!("the node has exited: {error}"), fix);
             }
             None => self.add(
                 Severity::Problem,
                 "this machine's node is not running".to_owned(),
-                "run `kepler start`",
+                format!("run `{start}`"),
             ),
         }
     }

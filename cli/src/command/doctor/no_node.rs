@@ -15,6 +15,7 @@ pub struct Machine {
     pub is_forwarded: bool,
     pub has_other_key: bool,
     pub settings_file: String,
+    pub restart_commands: String,
 }
 
 impl Machine {

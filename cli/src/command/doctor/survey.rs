@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::api::endpoint::{GetAddress, GetCluster, GetHttps, GetRedundancy, GetStatus};
 use kepler_protocol::api::{
-    AddressInfo, Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status,
+    AddressInfo, Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, SettingsSource, Status,
 };
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::command::caller::reads_everything;
-use crate::command::health::fetch_health;
+use crate::command::health::{fetch_health, fetch_settings_source};
 
 /// How long a port may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,6 +50,8 @@ pub struct Survey {
     pub advice: Result<Vec<Advice>, String>,
     /// The previous address of the node that was asked, if it has heard from no member since that changed.
     pub moved_from: Option<Ipv4Addr>,
+    /// With `moved_from`: where the settings of that node are changed.
+    pub settings_source: Option<SettingsSource>,
     /// The cluster's local name, if it has one and this machine gets no answer for it.
     pub unanswered_name: Option<String>,
 }
@@ -137,7 +139,9 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     };
     // An earlier release cannot tell. Its silent members are reported all the same.
     let home = client.call(GetAddress).send().await.unwrap_or_default();
+    let settings_source = if home.moved_from.is_some() { fetch_settings_source(client).await } else { None };
     Ok(Survey {
+        settings_source,
         moved_from: home.moved_from,
         unanswered_name: unanswered_name(client, &home).await,
         advice,

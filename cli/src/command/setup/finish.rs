@@ -101,7 +101,7 @@ pub async fn finish(
         log: draft.service.log(),
         starts_at_boot: draft.service.starts_at_boot(),
     };
-    output.print(&report, |report| describe(report, &web, &draft.settings, &me))?;
+    output.print(&report, |report| describe(report, &web, &draft, &me))?;
     Ok(client)
 }
 
@@ -256,7 +256,8 @@ async fn local_url(output: &Output, client: &Client) -> Option<String> {
     }
 }
 
-fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberInfo) -> String {
+fn describe(report: &Report, web: &WebAddress, draft: &Draft, me: &MemberInfo) -> String {
+    let Draft { settings, service, .. } = draft;
     let Report { cluster_id, node, members, settings: file, data_dir, log, .. } = report;
     let link = match &report.setup_url {
         Some(url) => format!(
@@ -293,9 +294,10 @@ fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberI
         lines.push("  firewall  the bookmark needs UDP port 5353 open on every machine".to_owned());
     }
     lines.push(String::new());
-    lines.extend(web.advice());
+    lines.extend(web.advice(&service.command_line("init")));
     if !report.starts_at_boot {
-        lines.push("After a reboot, run `kepler start`: the node does not start by itself.".to_owned());
+        let start = service.command_line("start");
+        lines.push(format!("After a reboot, run `{start}`: the node does not start by itself."));
     }
     if *members == 2 {
         lines.push("With two machines, saving needs both. `kepler invite` adds a third.".to_owned());
@@ -338,14 +340,14 @@ impl WebAddress {
         Self { url: format!("http://{}", host_and_port(&ip.to_string(), port)), port, exposure }
     }
 
-    fn advice(&self) -> Option<String> {
+    fn advice(&self, init: &str) -> Option<String> {
         let port = self.port;
         Some(match self.exposure {
             Exposure::HttpsOnly => return None,
             Exposure::Machine => format!(
                 "The web UI is not encrypted, so it listens on this machine only.\n\
                  From another computer, use `ssh -L {port}:127.0.0.1:{port}`.\n\
-                 In a network that you trust, run `kepler init --set HTTP_BIND_ADDR=0.0.0.0`."
+                 In a network that you trust, run `{init} --set HTTP_BIND_ADDR=0.0.0.0`."
             ),
             Exposure::LocalNetwork => {
                 format!("The web UI is open to your local network. Forward port {port} only for https.")

@@ -57,7 +57,10 @@ fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findi
                      `kepler disk adopt`"
                 .to_owned(),
             false if roster.needs_disk_of(&node) => {
-                format!("If it is gone for good, replace it: run `kepler join --name {node}` on the new machine")
+                format!(
+                    "If it is gone for good, replace it: run `kepler join --name {node}` on the new machine, or invite \
+                     a container with NODE_ID={node}"
+                )
             }
             false => format!("If it is gone for good: kepler cluster forget {node}"),
         };

@@ -23,7 +23,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
     (Manual("add your alerts again: `kepler alert add URL`, or with --email"), &["Alert"]),
     (
-        Manual("if you used automatic https, turn it on again: `kepler https enable`"),
+        Manual("if you used automatic https, turn it on again: `kepler https enable NAME`"),
         &["IssuedCertificate", "Renewal"],
     ),
     (
