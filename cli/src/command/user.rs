@@ -11,6 +11,7 @@ use kepler_protocol::api::{
 };
 use kepler_requests::given::as_folder;
 use kepler_requests::{Call, Client, ErrorExt as _, Failure};
+use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, limit, size_beside, table};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -80,6 +81,7 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
             Ok(())
         }
         User::Remove { name } => {
+            warn_if_only_admin(client, output, &name).await?;
             client.call(RemoveUser { name: name.clone() }).send().await?;
             output.print(&json!({ "removed": name }), |_| {
                 format!("removed {name} with their devices, keys and links; their files stay")
@@ -189,6 +191,9 @@ async fn set(
     check_limits(&user.name, user.home.as_str(), flags, &grants)?;
     check_revoked(&user, revoke, &given, &grants)?;
     warn_of_small_quota(output, flags);
+    if is_admin(&user.grants) && !is_admin(&grants) {
+        warn_if_only_admin(client, output, &user.name).await?;
+    }
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
@@ -204,6 +209,28 @@ async fn set(
             bytes.map_or_else(|| "removed".to_owned(), limit)
         ));
     }
+    Ok(())
+}
+
+fn is_admin(grants: &[Grant]) -> bool {
+    grants.iter().any(|grant| grant.right == Right::Admin && grant.on.is_empty())
+}
+
+/// Asks at a terminal, and warns a script. An admin without a password cannot sign in, and does not count.
+async fn warn_if_only_admin(client: &Client, output: &Output, name: &UserName) -> Result<()> {
+    let Users { mut users } = client.call(ListUsers).send().await?;
+    users.retain(|user| user.has_password && is_admin(&user.grants));
+    if !matches!(&users[..], [only] if only.name.key() == name.key()) {
+        return Ok(());
+    }
+    let text = format!(
+        "{name} is the only admin. Afterwards no account can manage the cluster: that takes `kepler open` on one of \
+         its machines, or the API token"
+    );
+    if is_interactive(output.is_json()) {
+        return require_yes(&format!("{text}. Continue?")).await;
+    }
+    output.warn(&json!({ "type": "only-admin", "user": name }), &text);
     Ok(())
 }
 
