@@ -15,7 +15,7 @@ use super::prefix;
 #[derive(ClapArgs, Debug)]
 pub struct Put {
     /// Files to upload (`-` for standard input), then the name or folder in the store. A single file keeps
-    /// its own name by default.
+    /// its own name by default, in your home folder if you may not write at the top.
     #[arg(required = true, num_args = 1.., value_name = "FILE... NAME")]
     pub paths: Vec<String>,
     /// Upload folders and their contents.

@@ -14,7 +14,9 @@ use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::paths::join;
 use kepler_local::platform::{names, wildcards};
-use kepler_protocol::api::{Receipt, Replicas};
+use kepler_protocol::access::{Grant, Right};
+use kepler_protocol::api::endpoint::GetMe;
+use kepler_protocol::api::{Me, Receipt, Replicas};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
 use kepler_requests::step::FileStep;
@@ -49,6 +51,12 @@ struct Jobs {
 /// That of a single file; of several, that some were not stored. The others were.
 pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
     let confirm = Confirm::new(put.replace, output.is_json());
+    if let [only] = put.paths.as_slice()
+        && only != "-"
+        && let Some(home) = default_home(client, only).await?
+    {
+        put.paths.push(format!("kepler:{home}"));
+    }
     expand_sources(&mut put.paths);
     resolve_target(client, &confirm, &mut put).await?;
     let Jobs { mut jobs, mut bad, warnings } = jobs(output, &put)?;
@@ -99,6 +107,29 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
         }
     }
     report.finish()
+}
+
+/// The folder for a `source` without a target, if the caller is a user who may not store it at the top.
+async fn default_home(client: &Client, source: &str) -> Result<Option<Name>> {
+    // A user's device has an access key, ID.SECRET.
+    let has_key = client.login().token.as_ref().is_some_and(|token| token.contains('.'));
+    if !has_key {
+        return Ok(None);
+    }
+    let Me { grants, user, .. } = client.call(GetMe).send().await?;
+    let Some(user) = user else { return Ok(None) };
+    let path = Path::new(source);
+    // The upload reports a source that has no name.
+    let name = base_name(path).unwrap_or_default();
+    let folder = format!("{name}/");
+    let covers_source = |grant: &Grant| match path.is_dir() {
+        true => grant.on.starts_with(&folder),
+        false => grant.on == name,
+    };
+    let mut writable =
+        grants.iter().filter(|grant| matches!(grant.right, Right::Write | Right::Add | Right::Admin));
+    let fits_at_top = writable.any(|grant| grant.on.is_empty() || covers_source(grant));
+    Ok(if fits_at_top { None } else { Some(user.home) })
 }
 
 /// Expands the wildcards that the shell has left. A lone pattern gets a target, so that its last match is not taken for one.
