@@ -73,8 +73,11 @@ const GLOBAL_FLAGS: usize = 900;
 
 const EXAMPLES: &str = "Examples:
   kepler put photo.jpg photos/             upload into a folder
-  tar c . | kepler put - backup.tar        upload from a pipe
+  tar c . | kepler put - archive/all.tar   upload from a pipe
   kepler get photos/photo.jpg --at 14:30   download an earlier version
+
+A member's names start with their home or a shared folder, as in anna/photos/.
+`user`, and commands that set up or operate the cluster, need an admin.
 
 Exit codes: 0 success, 1 failed, 2 usage, 3 not found, 4 precondition failed, 5 unavailable";
 
@@ -87,7 +90,7 @@ pub enum Command {
     /// followed. A file that fails does not stop the others. The node aborts an upload from a pipe that is
     /// idle for 30 s, or that stays below 1 KiB/s after a minute of waiting.
     #[command(after_help = "Examples:
-  kepler put a.txt                      store it as a.txt
+  kepler put a.txt                      a member's goes to their home folder
   kepler put a.txt docs/a.txt
   kepler put *.jpg photos
   kepler put -r ./site www              site/index.html becomes www/index.html
@@ -127,9 +130,9 @@ pub enum Command {
     /// are sent. If the node fails, the mount switches to another. Requires /dev/fuse and, unless you are
     /// root, the package fuse3.
     #[command(after_help = "Examples:
-  kepler mount ~/kepler
-  kepler mount ~/photos photos --read-only
-  kepler mount ~/old photos --at '3d ago'
+  mkdir -p ~/kepler && kepler mount ~/kepler
+  mkdir -p ~/photos && kepler mount ~/photos photos --read-only
+  mkdir -p ~/old && kepler mount ~/old photos --at '3d ago'
   kepler mount --status ~/kepler       show changes not uploaded yet
   umount ~/kepler
 
@@ -156,8 +159,8 @@ In /etc/fstab:
     },
     /// Print files to standard output, verifying each chunk first.
     #[command(after_help = "Examples:
-  kepler cat notes.txt
-  kepler cat part-1 part-2 | tar x")]
+  kepler cat docs/notes.txt
+  kepler cat archive/part-1 archive/part-2 | tar x")]
     Cat {
         /// The files.
         #[arg(required = true, value_parser = prefix::name)]
@@ -220,7 +223,7 @@ In /etc/fstab:
   kepler rm docs/a.txt
   kepler rm -r photos/2019
   kepler rm docs/a.txt --version node-b.8311d712c8213e9a.1     one side of a conflict
-  kepler rm --purge docs/secret.txt                            with all its versions, for good
+  kepler rm --purge docs/secret.txt                            as an admin: all versions, for good
   kepler rm --purge --deleted -r photos                        empty the trash")]
     Rm {
         /// The files, or with -r the folders.
@@ -278,9 +281,9 @@ In /etc/fstab:
     /// permission.
     #[command(after_help = "Examples:
   kepler history photos
-  kepler history photos --keep 30d
-  kepler history scratch --keep 0          no history
-  kepler history scratch --inherit")]
+  kepler history photos --keep 30d         as an admin
+  kepler history scratch --keep 0          as an admin: no history
+  kepler history scratch --inherit         as an admin")]
     History(History),
     /// Show a file's metadata, versions and conflicts.
     #[command(after_help = "Example:
@@ -292,8 +295,8 @@ In /etc/fstab:
     },
     /// Create folders that remain even when empty.
     #[command(after_help = "Example:
-  kepler mkdir inbox photos/2026
-  kepler mkdir phone --quota 200GB")]
+  kepler mkdir docs/inbox photos/2027
+  kepler mkdir phone --quota 200GB     as an admin")]
     Mkdir {
         /// The folders.
         #[arg(required = true, value_parser = prefix::path)]
@@ -311,8 +314,8 @@ In /etc/fstab:
     /// is sent.
     #[command(after_help = "Examples:
   kepler quota                     list quotas and usage
-  kepler quota photos 200GB
-  kepler quota photos none")]
+  kepler quota photos 200GB        as an admin
+  kepler quota photos none         as an admin")]
     Quota {
         /// The folder.
         #[arg(value_parser = prefix::path)]
@@ -326,14 +329,14 @@ In /etc/fstab:
     /// Concurrent appends are all kept.
     #[command(after_help = "Examples:
   kepler append today.log logs/all.log
-  date | kepler append - notes.txt")]
+  date | kepler append - docs/notes.txt")]
     Append(Append),
     /// Copy files within the store.
     #[command(after_help = "Examples:
   kepler cp docs/a.txt docs/b.txt
   kepler cp -r docs archive/               docs/a.txt becomes archive/docs/a.txt too
   kepler cp docs/a.txt docs/a.txt --version node-a.00f3a1b2c3d4e5f6.12
-  kepler cp --cid bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi docs/a.txt")]
+  kepler cp --cid bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi docs/a.txt     as an admin")]
     Cp {
         /// What to copy.
         #[command(flatten)]
@@ -496,7 +499,7 @@ In /etc/fstab:
   sudo kepler init
   sudo kepler init --address home.example.org     the router forwards TCP 5000 and UDP 4000
   sudo kepler init --address home.example.org --https     and also TCP 443, to 3000
-  kepler init --data-dir /mnt/disk/kepler --set CAPACITY=500GB")]
+  sudo kepler init --data-dir /mnt/disk/kepler --set CAPACITY=500GB")]
     Init(Init),
     /// Print an invitation that lets one machine join.
     ///
@@ -525,12 +528,14 @@ In /etc/fstab:
   DATA_DIR=/data BIND_ADDR=0.0.0.0 NODE_ID=nas NEW_CLUSTER=yes kepler run")]
     Run,
     /// Start this machine's node.
-    #[command(after_help = "Example:
-  kepler start")]
+    #[command(after_help = "Examples:
+  sudo kepler start       the node of the package
+  kepler start --user     a node of your own")]
     Start(Scope),
     /// Stop this machine's node; it stays a member.
-    #[command(after_help = "Example:
-  kepler stop")]
+    #[command(after_help = "Examples:
+  sudo kepler stop       the node of the package
+  kepler stop --user     a node of your own")]
     Stop(Scope),
     /// Remove this machine's node, with its data and secrets.
     ///
@@ -573,7 +578,7 @@ In /etc/fstab:
     /// Show or change which users have access to a folder.
     #[command(after_help = "Examples:
   kepler access anna/Trip/ --write ben --read cleo
-  kepler access Family/ --owner anna")]
+  kepler access Family/ --owner anna     as an admin")]
     Access(Sharing),
     /// Add and remove people who sign in with a password.
     #[command(subcommand)]
@@ -592,8 +597,8 @@ In /etc/fstab:
     /// With an http address, the login also saves the cluster's certificate and its other machines. Commands are then
     /// encrypted, and go on when a machine is off.
     #[command(after_help = "Examples:
-  kepler login nas
-  kepler login home.example.org --user anna
+  kepler login nas                            asks for an access key
+  kepler login home.example.org --user anna   asks for her password
   kepler login --ca-file home-ca.pem https://nas:3000,https://attic:3000 <my.key")]
     Login {
         /// Node addresses, separated by commas: nas, nas:3000 or a URL from the browser.
@@ -607,6 +612,7 @@ In /etc/fstab:
     Logout,
     /// Print a completion script for a shell.
     #[command(after_help = "Example:
+  mkdir -p ~/.local/share/bash-completion/completions
   kepler completions bash > ~/.local/share/bash-completion/completions/kepler")]
     Completions {
         /// The shell.

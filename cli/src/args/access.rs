@@ -18,8 +18,8 @@ pub enum Key {
     #[command(after_help = "Examples:
   kepler key create --name phone --read photos/ --add inbox/ --expires 90d
   kepler key create --name backup --read backup/ --write backup/
-  kepler key create --id wiki --secret-file wiki.secret --admin wiki/
-  kepler key create --public --read www/          readable without a secret")]
+  kepler key create --id wiki --secret-file wiki.secret --admin wiki/     as an admin
+  kepler key create --public --read www/          as an admin: readable without a secret")]
     #[command(override_usage = "kepler key create [OPTIONS] <--read|--write|--add|--admin> <FOLDER/>")]
     Create(Create),
     /// List keys and links with their permissions, expiry and last use.

@@ -10,9 +10,9 @@ use kepler_terminal::screen::Stream;
 
 /// The first commands that a new user needs.
 const START: [(&str, &str); 9] = [
-    ("init", "set up your first machine"),
-    ("join", "add this machine, after `kepler invite` on the first"),
-    ("login ADDRESS", "use your files from this computer"),
+    ("init", "set up your first machine (package: sudo)"),
+    ("join", "add this machine, after `kepler invite`"),
+    ("login ADDRESS --user NAME", "use your files from this computer"),
     ("open", "get a link that signs your browser in"),
     ("status", "see whether your files are safe"),
     ("put FILE", "upload a file"),
@@ -75,7 +75,7 @@ pub fn with_details(command: Command) -> Command {
 fn start_here(command: &Command) -> String {
     let heading = command.get_styles().get_header();
     let literal = command.get_styles().get_literal();
-    let rows = START.map(|(typed, purpose)| format!("  {literal}kepler {typed:13}{literal:#}  {purpose}\n"));
+    let rows = START.map(|(typed, purpose)| format!("  {literal}kepler {typed:25}{literal:#}  {purpose}\n"));
     format!("{heading}Start here:{heading:#}\n{}", rows.concat())
 }
 
@@ -91,9 +91,7 @@ fn about(command: &Command, name: &str) -> String {
 }
 
 fn with_examples(command: Command, template: &str) -> Command {
-    let Some(width) = Stream::Stdout.width() else {
-        return command.help_template(format!("{template}{{after-help}}"));
-    };
+    let width = Stream::Stdout.width().unwrap_or(usize::MAX);
     let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let lines: Vec<String> = examples.lines().map(|line| fit_example(line, width)).collect();
     command

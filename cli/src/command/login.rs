@@ -211,7 +211,7 @@ pub fn explain_missing(error: anyhow::Error) -> anyhow::Error {
     if kepler_setup::service::Service::find().is_some() {
         return error;
     }
-    let advice = "you are not logged in: run `kepler login ADDRESS` with the address of one of your machines, such as \
+    let advice = "you are not logged in: run `kepler login ADDRESS --user NAME` with the address of one of your machines, such as \
                   nas:3000, or set KEPLER_URL. If you have no cluster yet, run `kepler init` on its first machine";
     Failure::Unavailable(advice.to_owned()).into()
 }
