@@ -8,6 +8,7 @@
 	import Connection from '$lib/components/Connection.svelte';
 	import FolderNav from '$lib/components/FolderNav.svelte';
 	import Icon from '$lib/components/Icon.svelte';
+	import InterruptedWork from '$lib/components/InterruptedWork.svelte';
 	import Logo from '$lib/components/Logo.svelte';
 	import SaveDialog from '$lib/components/SaveDialog.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
@@ -30,7 +31,9 @@
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { hasUnfinishedWork, UPLOAD_JOB } from '$lib/state/unsaved';
 	import { uploads } from '$lib/state/uploads.svelte';
+	import { work } from '$lib/state/work.svelte';
 
 	const { children }: { children: Snippet } = $props();
 
@@ -79,10 +82,20 @@
 		}
 	};
 
-	// A phone suspends the page when its screen turns off.
+	const caller = $derived(session.user?.name ?? session.me?.id);
+	$effect(() => {
+		if (caller !== undefined) return work.start(caller);
+	});
+
 	const isUploading = $derived(uploads.unfinished > 0);
 	$effect(() => {
-		if (isUploading) return keepScreenOn();
+		if (isUploading) return work.begin(UPLOAD_JOB);
+	});
+
+	// A phone suspends the page when its screen turns off.
+	const hasJobs = $derived(work.jobs.length > 0);
+	$effect(() => {
+		if (hasJobs) return keepScreenOn();
 	});
 
 	/** An installed app is rarely reloaded. */
@@ -103,7 +116,7 @@
 		settings.apply();
 		const stops = friend ? [] : [live.start(), failover.start(), session.whenOwnerLeaves(discardWork)];
 		const unload = (event: BeforeUnloadEvent) => {
-			if (uploads.unfinished > 0 || drafts.hasChanges) event.preventDefault();
+			if (hasUnfinishedWork()) event.preventDefault();
 		};
 		addEventListener('beforeunload', unload);
 		return () => {
@@ -122,6 +135,7 @@
 
 {#if friend}
 	<Connection />
+	<InterruptedWork />
 	{@render children()}
 {:else if welcome}
 	<main class="gate" id="main">{#key welcome.code}<Welcome {...welcome} />{/key}</main>
@@ -163,6 +177,7 @@
 		</nav>
 		<div class="screen">
 			<Connection />
+			<InterruptedWork />
 			<main id="main" tabindex="-1">{#if isAllowed}{@render children()}{/if}</main>
 		</div>
 	</div>

@@ -8,6 +8,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { work } from '$lib/state/work.svelte';
 	import Icon from './Icon.svelte';
 	import Preview from './Preview.svelte';
 
@@ -55,7 +56,7 @@
 		busy = true;
 		error = null;
 		try {
-			await what();
+			await work.track({ title: `Choosing a version of ${visible(name)}` }, what);
 		} catch (e) {
 			error = explain(e);
 		}

@@ -5,6 +5,7 @@
 	import { failover, isAtMovingName } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { hasUnfinishedWork } from '$lib/state/unsaved';
 	import { uploads } from '$lib/state/uploads.svelte';
 	import Icon from './Icon.svelte';
 
@@ -67,7 +68,7 @@
 				{live.me ?? 'The machine'} has not answered for {duration(Math.max(1, (live.now - (live.lostAt ?? live.now)) / 1000))}; trying again.
 				{#if failover.found}
 					<span>
-						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if failover.left !== null}: going there in {failover.left} s{/if}.
+						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if hasUnfinishedWork()}: this page has unfinished work{:else if failover.left !== null}: going there in {failover.left} s{/if}.
 					</span>
 				{:else if !isAtMovingName()}
 					<span class="muted">{failover.others.length > 0 ? 'Another machine may answer.' : 'Looking for another machine.'}</span>

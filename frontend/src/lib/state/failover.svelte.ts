@@ -7,10 +7,9 @@
 import { api, type Member } from '$lib/api';
 import { identity } from '$lib/api/identity';
 import { hasLocalName } from '$lib/format/links';
-import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
-import { uploads } from './uploads.svelte';
+import { hasUnfinishedWork } from './unsaved';
 
 /** Seconds between finding another member and going there. */
 const GRACE_SECS = 15;
@@ -86,8 +85,7 @@ class Failover {
 			return;
 		}
 		if (this.#stays === live.lostAt || document.hidden) return;
-		// Uploads and unsaved text exist only in this page.
-		if (uploads.unfinished > 0 || drafts.hasChanges) {
+		if (hasUnfinishedWork()) {
 			this.left = null;
 			return;
 		}

@@ -2,6 +2,7 @@
 import { ApiError } from '$lib/api';
 import { duration } from '$lib/format/format';
 import { explain } from './explain';
+import { work } from './work.svelte';
 
 export class Submission {
 	busy = $state(false);
@@ -13,7 +14,7 @@ export class Submission {
 	async run(action: () => Promise<void>): Promise<void> {
 		[this.busy, this.error] = [true, null];
 		try {
-			await action();
+			await work.track(null, action);
 		} catch (error) {
 			this.error = this.#explain(error);
 		}

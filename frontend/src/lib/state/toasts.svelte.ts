@@ -3,6 +3,7 @@
 import { count } from '$lib/format/format';
 import { shortName } from '$lib/format/names';
 import { explain } from './explain';
+import { work } from './work.svelte';
 
 export interface Toast {
 	id: number;
@@ -12,6 +13,8 @@ export interface Toast {
 	/** How far what is being done has come, of one. */
 	share?: number;
 	action?: { label: string; run: () => void };
+	/** The action continues unfinished work, so the message stays until the user answers. */
+	isRetry?: boolean;
 }
 
 const STAY_MS = 6_000;
@@ -33,19 +36,24 @@ class Toasts {
 
 	show(text: string, tone: Toast['tone'] = 'plain', action?: Toast['action']): void {
 		const toast: Toast = { id: this.#next++, tone, text, ...(action ? { action } : {}) };
-		const passing = this.items.filter((other) => other.tone !== 'busy');
+		const passing = this.items.filter((other) => other.tone !== 'busy' && !other.isRetry);
 		const left = new Set(passing.slice(0, Math.max(0, passing.length + 1 - MOST)));
 		this.items = [...this.items.filter((other) => !left.has(other)), toast];
 		setTimeout(() => this.dismiss(toast.id), action || tone === 'bad' ? STAY_LONG_MS : STAY_MS);
 	}
 
+	offerRetry(text: string, run: () => void): void {
+		this.items = [...this.items, { id: this.#next++, tone: 'bad', text, action: { label: 'Try again', run }, isRetry: true }];
+	}
+
 	/** Shows that something is being done, until it has ended; `act` may tell how far it is, as often as it likes. */
-	async during<T>(text: string, act: (tell: (text: string, share?: number) => void) => Promise<T>): Promise<T> {
+	async during<T>(text: string, act: (tell: (text: string, share?: number) => void) => Promise<T>, trashFolder?: string): Promise<T> {
 		const id = this.#next++;
 		let toast: Toast = { id, tone: 'busy', text };
 		const show = () => (this.items = [...this.items.filter((other) => other.id !== id), toast]);
 		const soon = setTimeout(show, SOON_MS);
 		let shown = 0;
+		const endJob = work.begin({ title: text.replace(/…$/, ''), trashFolder });
 		try {
 			return await act((text, share) => {
 				toast = { id, tone: 'busy', text, ...(share === undefined ? {} : { share }) };
@@ -55,6 +63,7 @@ class Toasts {
 				this.items = this.items.map((other) => (other.id === id ? toast : other));
 			});
 		} finally {
+			endJob();
 			clearTimeout(soon);
 			this.dismiss(id);
 		}

@@ -13,6 +13,7 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { work } from '$lib/state/work.svelte';
 	import Dialog from '../Dialog.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
 	import Problems from '../history/Problems.svelte';
@@ -40,7 +41,7 @@
 
 	const restore = submission.handler(async () => {
 		progress = NO_PROGRESS;
-		result = await restoreBackup(request, onProgress, abort.signal);
+		result = await work.track({ title: 'Restoring from a backup' }, () => restoreBackup(request, onProgress, abort.signal));
 	});
 
 	onMount(() => preview.start());

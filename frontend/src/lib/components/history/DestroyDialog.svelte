@@ -4,6 +4,7 @@
 	import { api, ApiError, type Outcome, type Progress } from '$lib/api';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import { work } from '$lib/state/work.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
 	import Problems from './Problems.svelte';
@@ -30,7 +31,7 @@
 		if (password !== null) await api.users.confirmPassword(password);
 		password = null;
 		try {
-			outcome = (await destroy((now) => (progress = now))) ?? null;
+			outcome = (await work.track({ title: 'Deleting for ever' }, () => destroy((now) => (progress = now)))) ?? null;
 		} catch (error) {
 			if (!(error instanceof ApiError && error.kind === 'confirm-password')) throw error;
 			password = '';

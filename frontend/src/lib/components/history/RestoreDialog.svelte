@@ -10,6 +10,7 @@
 	import { MOST_EXAMPLES, plan } from '$lib/state/restoring';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import { work } from '$lib/state/work.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon, { type IconName } from '../Icon.svelte';
 	import Problems from './Problems.svelte';
@@ -58,7 +59,8 @@
 	async function restore() {
 		[progress, error] = [{ done: 0, total: 0 }, null];
 		try {
-			restored = await api.restore.run(request, (now) => (progress = now), abort.signal);
+			const job = { title: `Restoring ${folderTitle(name)}`, trashFolder: asOf ? undefined : name };
+			restored = await work.track(job, () => api.restore.run(request, (now) => (progress = now), abort.signal));
 		} catch (e) {
 			if (abort.signal.aborted) toasts.show('The restore was stopped. The files that were restored so far stay restored.');
 			else error = explain(e);
@@ -66,8 +68,6 @@
 		progress = null;
 	}
 </script>
-
-<svelte:window onbeforeunload={(event) => progress && event.preventDefault()} />
 
 <Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} busy={progress !== null} {onclose}>
 	{#if restored}
