@@ -1,4 +1,4 @@
-<!-- This browser's theme and units. -->
+<!-- This browser's display settings. -->
 <script lang="ts">
 	import type { Units } from '$lib/format/format';
 	import { settings, type Theme } from '$lib/state/settings.svelte';
@@ -25,4 +25,8 @@
 	{#each UNITS as [value, label] (value)}
 		<label class="choice"><input type="radio" name="units" {value} bind:group={settings.units} />{label}</label>
 	{/each}
+</fieldset>
+<fieldset>
+	<legend>Lists</legend>
+	<label class="choice"><input type="checkbox" bind:checked={settings.showsSystemFiles} />Show system files, such as .DS_Store</label>
 </fieldset>

@@ -42,6 +42,7 @@
 		{:else if below.state === 'more'}There are more than {count(MOST_LISTED)} files inside.
 		{:else if below.state === 'reading'}Counting files: {plural(total, 'file')} so far…
 		{:else}{folders.length + files.length === 1 ? 'It holds' : 'There are'} {plural(total, 'file')} with {bytes(size, settings.units)}.{/if}
+		{#if below.state === 'whole' && below.systemFileCount > 0 && !settings.showsSystemFiles}That includes {plural(below.systemFileCount, 'hidden system file')}.{/if}
 	</p>
 	<p class="muted">
 		{#if policy.value && isKept(policy.value)}You can restore them from the trash for {period(policy.value.keep_secs)}.

@@ -13,6 +13,7 @@
 	import ListViewer, { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
 	import SelectionControls from './SelectionControls.svelte';
+	import SystemFilesSwitch from './SystemFilesSwitch.svelte';
 
 	interface Props {
 		selection: Selection;
@@ -82,10 +83,12 @@
 	<div class="empty"><p>{folder.isFiltered ? 'Searching…' : 'Loading…'}</p></div>
 {:else}
 	<div class="empty" data-testid="empty">
-		{#if folder.isFiltered}<Icon name="search" size={34} /><strong class="break">No name contains “{folder.filter.trim()}”</strong>
+		{#if folder.systemFileCount > 0}<Icon name="eye" size={34} /><strong>{folder.isFiltered ? 'Only system files were found' : 'This folder has only system files'}</strong>
+		{:else if folder.isFiltered}<Icon name="search" size={34} /><strong class="break">No name contains “{folder.filter.trim()}”</strong>
 		{:else}{@render empty()}{/if}
 	</div>
 {/if}
+<SystemFilesSwitch count={folder.systemFileCount} />
 {#if folder.search.found?.next}
 	<p class="more"><button class="button" disabled={folder.search.running} onclick={() => void folder.search.readMore()}>Show more results</button></p>
 {/if}

@@ -29,7 +29,8 @@
 	];
 
 	const folder = $derived(selection.folder);
-	const totalBytes = $derived(folder.files.reduce((sum, file) => sum + file.size, 0));
+	const files = $derived(folder.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
+	const totalBytes = $derived(files.reduce((sum, file) => sum + file.size, 0));
 	const order = $derived(ORDERS.findIndex(([key, descending]) => key === settings.sort && descending === settings.descending));
 	let input: HTMLInputElement | undefined = $state();
 
@@ -72,7 +73,7 @@
 				{#if folder.search.running}Searching…
 				{:else if folder.isFiltered}{plural(folder.rows.length, 'result')}{folder.search.found?.next ? ' so far' : ''}
 				{:else if folder.loading}Reading… {count(folder.files.length)}
-				{:else}{plural(folder.rows.length, 'entry', 'entries')}{#if folder.files.length > 0}, <span class="cut">{bytes(totalBytes, settings.units)}</span>{/if}{/if}
+				{:else}{plural(folder.rows.length, 'entry', 'entries')}{#if files.length > 0}, <span class="cut">{bytes(totalBytes, settings.units)}</span>{/if}{/if}
 			</p>
 			{@render children?.()}
 			<span class="order" class:narrow-only={folder.layout === 'list'}>

@@ -3,11 +3,14 @@
 	import { api, ApiError } from '$lib/api';
 	import { plural } from '$lib/format/format';
 	import { crumbs, folder, refuse, shortName, visible } from '$lib/format/names';
+	import { isSystemFile } from '$lib/format/system-files';
 	import { explain } from '$lib/state/explain';
 	import { into, type How } from '$lib/state/placing';
 	import { session } from '$lib/state/session.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
+	import SystemFilesSwitch from './SystemFilesSwitch.svelte';
 
 	interface Props {
 		names: string[];
@@ -80,10 +83,11 @@
 		</ol>
 	</nav>
 	<ul>
-		{#each folders as name (name)}
+		{#each folders.filter((name) => settings.shows(name, at)) as name (name)}
 			<li><button class="button bare" onclick={() => (at = name)}><Icon name="folder" /><span class="cut">{shortName(name)}</span></button></li>
 		{/each}
 	</ul>
+	<SystemFilesSwitch count={folders.filter((name) => isSystemFile(name, at)).length} noun="system folder" />
 	<p class="hint" role="status">{said ?? ''}</p>
 	<form class="row" onsubmit={make}>
 		<label class="grow"><span class="hidden">New folder in here</span><input class="input" placeholder="New folder in here" bind:value={fresh} spellcheck="false" autocomplete="off" aria-invalid={!!wrong} /></label>

@@ -6,10 +6,12 @@
 	import { ago, minute } from '$lib/format/format';
 	import { isMedia, kindOf } from '$lib/format/kind';
 	import { fileHref, folder, folderHref, shortName, visible } from '$lib/format/names';
+	import { isSystemFile } from '$lib/format/system-files';
 	import { live } from '$lib/state/live.svelte';
 	import { readRecent } from '$lib/state/recent';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import FileActions from './FileActions.svelte';
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
@@ -19,6 +21,7 @@
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import RowGestures from './RowGestures.svelte';
 	import RowShortcuts from './RowShortcuts.svelte';
+	import SystemFilesSwitch from './SystemFilesSwitch.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
 
@@ -31,7 +34,8 @@
 
 	const isOwn = ({ saved_by }: RecentFile): boolean => !!saved_by && saved_by === session.user?.name;
 	const remote = new Remote((signal) => readRecent(steps, othersOnly ? (recent) => !isOwn(recent) : () => true, signal));
-	const files = $derived(remote.value?.files.map(({ file }) => file) ?? []);
+	const rows = $derived(remote.value?.files.filter(({ file }) => settings.shows(file.name)) ?? []);
+	const files = $derived(rows.map(({ file }) => file));
 	let actions: FileActions | undefined = $state();
 
 	$effect(() => remote.poll(REFRESH_MS));
@@ -61,7 +65,7 @@
 	<section class="card">
 		<Loaded {remote}>
 			{#snippet children(list)}
-				<VirtualList items={list.files} height={64} key={({ file }) => file.name} role="list" label="Recent files">
+				<VirtualList items={rows} height={64} key={({ file }) => file.name} role="list" label="Recent files">
 					{#snippet row(recent)}
 						{@const { file, saved_at } = recent}
 						{@const label = shortName(file.name)}
@@ -76,9 +80,10 @@
 						</div>
 					{/snippet}
 				</VirtualList>
-				{#if list.files.length === 0}
+				{#if rows.length === 0}
 					<div class="empty" data-testid="empty"><Icon name="wait" size={34} /><strong>{list.hasMore ? 'Nothing found so far' : 'Nothing new in the last 30 days'}</strong></div>
 				{/if}
+				<SystemFilesSwitch count={list.files.filter(({ file }) => isSystemFile(file.name)).length} />
 				{#if list.hasMore}<div class="body"><button class="button" disabled={remote.loading} onclick={() => show(steps + 1, othersOnly)}>Show more</button></div>{/if}
 			{/snippet}
 		</Loaded>

@@ -1,6 +1,7 @@
 /** What is in folders that are to be deleted: read while the question is asked, so that it says how much, and can be undone. */
 import { api } from '$lib/api';
 import { isFolder } from '$lib/format/names';
+import { isSystemFile } from '$lib/format/system-files';
 import type { Deleted } from './undo';
 
 /** The most files that "Undo" brings back. */
@@ -10,6 +11,7 @@ const PAGE = 1_000;
 export class Below {
 	/** Files, without the markers of folders. */
 	count = $state(0);
+	systemFileCount = $state(0);
 	bytes = $state(0);
 	/** `more`: there are more than can be brought back. */
 	state = $state<'reading' | 'whole' | 'more' | 'failed'>('reading');
@@ -30,6 +32,7 @@ export class Below {
 						list.push({ name, cid, etag, content_type, attributes });
 						if (isFolder(name)) continue;
 						this.count += 1;
+						if (isSystemFile(name, prefix)) this.systemFileCount += 1;
 						this.bytes += size;
 					}
 					after = page.next ?? null;

@@ -4,6 +4,7 @@ import { fileType } from '$lib/format/file-type';
 import { modified } from '$lib/format/meta';
 import { isVisual, kindOf } from '$lib/format/kind';
 import { base, folded, folder as parentOf, isFolder, NAMES } from '$lib/format/names';
+import { isSystemFile } from '$lib/format/system-files';
 import { explain } from './explain';
 import { Search } from './search.svelte';
 import { settings, type Layout, type SortKey } from './settings.svelte';
@@ -32,10 +33,13 @@ export class Folder {
 	readonly #words = $derived(folded(this.#filter).split(/[\s/]+/).filter((word) => word !== ''));
 	readonly isFiltered = $derived(this.#words.length > 0);
 	readonly isEmpty = $derived(this.files.length + this.prefixes.length === 0);
-	readonly rows = $derived.by(() => this.#arrange());
+	readonly #allRows = $derived.by(() => this.#arrange());
+	readonly #ordinaryRows = $derived.by(() => this.#allRows.filter(({ name }) => !isSystemFile(name, this.prefix)));
+	readonly rows = $derived(settings.showsSystemFiles ? this.#allRows : this.#ordinaryRows);
+	readonly systemFileCount = $derived(this.#allRows.length - this.#ordinaryRows.length);
 	/** As the user chose it for this folder, or else a grid if the folder is mostly photos. */
 	readonly layout: Layout = $derived.by(() => {
-		const sample = this.files.slice(0, SAMPLE);
+		const sample = this.files.filter(({ name }) => !isSystemFile(name, this.prefix)).slice(0, SAMPLE);
 		const photos = sample.filter((file) => isVisual(kindOf(file.name, file.content_type))).length;
 		return settings.layoutOf(this.prefix) ?? (photos >= MIN_PHOTOS_FOR_GRID && photos > sample.length / 2 ? 'grid' : 'list');
 	});

@@ -1,10 +1,13 @@
 /** A search of all names below a folder, which the node runs. */
 import { api, type FileEntry } from '$lib/api';
 import { explain } from './explain';
+import { settings } from './settings.svelte';
 
 /** The search starts once typing has paused for this long. */
 const PAUSE_MS = 200;
 const PAGE = 500;
+/** How many pages of mostly hidden files are read on top of each page asked for. A Mac's `._` files sort before all others. */
+export const MAX_SKIPPED_PAGES = 20;
 
 export interface Found {
 	files: FileEntry[];
@@ -53,7 +56,7 @@ export class Search {
 		this.#abort?.abort();
 	}
 
-	async #read(before: Found, pages: number): Promise<void> {
+	async #read(before: Found, pages: number, skipped = 0): Promise<void> {
 		if (this.#words === '') return;
 		this.stop();
 		const { signal } = (this.#abort = new AbortController());
@@ -63,6 +66,9 @@ export class Search {
 			const page = await api.browse.search({ q: this.#words, prefix: this.#prefix, after: before.next, limit: PAGE }, signal);
 			if (signal.aborted) return;
 			const found = { files: [...before.files, ...page.files], prefixes: [...before.prefixes, ...(page.prefixes ?? [])], next: page.next ?? null };
+			const hidden = page.files.filter(({ name }) => !settings.shows(name, this.#prefix));
+			const isMostlyHidden = hidden.length > page.files.length / 2;
+			if (isMostlyHidden && skipped < MAX_SKIPPED_PAGES && found.next) return this.#read(found, pages, skipped + 1);
 			if (pages > 1 && found.next) return this.#read(found, pages - 1);
 			this.found = found;
 		} catch (error) {

@@ -1,6 +1,7 @@
 /** What a person set for this browser. */
 import type { Durability } from '$lib/api';
 import type { Units } from '$lib/format/format';
+import { isSystemFile } from '$lib/format/system-files';
 import { load, save } from './stored';
 
 export type Theme = 'system' | 'light' | 'dark';
@@ -22,6 +23,7 @@ class Settings {
 	#sort = $state<SortKey>(load('local', 'sort', pick('name', 'size', 'modified', 'type')) ?? 'name');
 	#descending = $state(load('local', 'descending', (value) => value === true) ?? false);
 	#showsDetails = $state(load('local', 'details', (value) => value === true) ?? false);
+	#showsSystemFiles = $state(load('local', 'systemFiles', (value) => value === true) ?? false);
 	#layouts = $state.raw(load('local', 'layouts', (value) => (Array.isArray(value) && value.every(Array.isArray) ? (value as [string, Layout][]) : null)) ?? []);
 
 	get theme(): Theme {
@@ -73,6 +75,19 @@ class Settings {
 	set showsDetails(value: boolean) {
 		this.#showsDetails = value;
 		save('local', 'details', value || null);
+	}
+
+	get showsSystemFiles(): boolean {
+		return this.#showsSystemFiles;
+	}
+	set showsSystemFiles(value: boolean) {
+		this.#showsSystemFiles = value;
+		save('local', 'systemFiles', value || null);
+	}
+
+	/** Whether lists show a name. Work on a whole folder never depends on this. */
+	shows(name: string, openFolder = ''): boolean {
+		return this.#showsSystemFiles || !isSystemFile(name, openFolder);
 	}
 
 	/** The layout that was chosen for a folder, if any. */

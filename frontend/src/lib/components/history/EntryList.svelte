@@ -3,14 +3,17 @@
 	import type { Snippet } from 'svelte';
 	import { plural } from '$lib/format/format';
 	import { fileHref, folded, folder, shortName, visible } from '$lib/format/names';
+	import { isSystemFile } from '$lib/format/system-files';
 	import { download } from '$lib/state/download';
 	import type { Entries, Entry } from '$lib/state/history';
 	import { session } from '$lib/state/session.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import FileIcon from '../FileIcon.svelte';
 	import FileName from '../FileName.svelte';
 	import Icon from '../Icon.svelte';
 	import Menu, { type MenuItem } from '../Menu.svelte';
 	import RowGestures from '../RowGestures.svelte';
+	import SystemFilesSwitch from '../SystemFilesSwitch.svelte';
 	import Thumbnail from '../Thumbnail.svelte';
 	import VirtualList from '../VirtualList.svelte';
 	import VersionDialog from './VersionDialog.svelte';
@@ -36,11 +39,12 @@
 
 	let filter = $state('');
 	let showing = $state.raw<Entry | null>(null);
-	const rows = $derived.by(() => {
+	const matches = $derived.by(() => {
 		const words = folded(filter).split(/[\s/]+/).filter((word) => word !== '');
 		if (words.length === 0) return summary ?? list.entries;
 		return list.entries.filter(({ name }) => words.every((word) => folded(name.slice(prefix.length)).includes(word)));
 	});
+	const rows = $derived(matches.filter(({ name }) => settings.shows(name, prefix)));
 	const mayRestore = ({ name, ended }: Entry): boolean => session.may('write', name) || (!!ended && session.isFormerName(name));
 
 	function menu(entry: Entry): MenuItem[] {
@@ -86,6 +90,7 @@
 			</div>
 		{/snippet}
 	</VirtualList>
+	<SystemFilesSwitch count={matches.filter(({ name }) => isSystemFile(name, prefix)).length} />
 	<RowGestures items={(name) => rows.filter((entry) => entry.name === name).flatMap(menu)} />
 	{#if list.next !== null}<div class="body"><button class="button" onclick={onmore}>Show more</button></div>{/if}
 {/if}

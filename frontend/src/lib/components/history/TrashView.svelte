@@ -140,6 +140,7 @@
 		onclose={() => (purging = null)}
 	>
 		{file ? 'The file and all its earlier versions will be destroyed.' : 'The files in the trash and their earlier versions will be destroyed, in subfolders too.'}
+		{#if !file && !settings.showsSystemFiles}That includes any hidden system files.{/if}
 		{#if session.isMember && !file && !name.startsWith(session.startFolder)}Outside your home folder, files that others wrote stay.{/if}
 		Versions that are kept under another name, or under a name that is in use again, stay until you free the space on the History page.
 	</DestroyDialog>
