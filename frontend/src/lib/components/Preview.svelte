@@ -7,13 +7,16 @@
 -->
 <script lang="ts">
 	import { api } from '$lib/api';
+	import { looksBinary, readText } from '$lib/content/text';
 	import { hasPdfViewer } from '$lib/format/device';
 	import { bytes } from '$lib/format/format';
 	import { isHeif, isMarkdown, kindOf } from '$lib/format/kind';
 	import { download } from '$lib/state/download';
+	import { chosenEncoding } from '$lib/state/encoding-choice.svelte';
 	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
 	import { largeThumbnailUrl } from '$lib/state/thumbnails';
+	import EncodingChooser from './EncodingChooser.svelte';
 	import Icon from './Icon.svelte';
 	import Markdown from './Markdown.svelte';
 	import Player from './Player.svelte';
@@ -40,7 +43,7 @@
 	const TEXT_BYTES = 256 << 10;
 	const PDF_BYTES = 128 << 20;
 	type Shown =
-		| { kind: 'text'; text: string; whole: boolean }
+		| { kind: 'text'; start: Uint8Array; whole: boolean }
 		| { kind: 'url'; as: 'image' | 'audio' | 'video' | 'pdf'; url: string }
 		| { kind: 'first-page'; url: string }
 		| { kind: 'none'; why: string };
@@ -77,13 +80,12 @@
 		const kind = kindOf(of, contentType);
 		if (kind === 'other' || kind === 'archive') {
 			const { bytes: start, whole } = await api.readStart(of, 4096, at, signal);
-			const text = asText(start);
-			if (text !== null && whole) return { kind: 'text', text, whole };
+			if (whole && !looksBinary(readText(start))) return { kind: 'text', start, whole };
 			return { kind: 'none', why: 'There is no preview for this kind of file.' };
 		}
 		if (kind === 'text') {
 			const { bytes: start, whole } = await api.readStart(of, TEXT_BYTES, at, signal);
-			return { kind: 'text', text: new TextDecoder().decode(start), whole };
+			return { kind: 'text', start, whole };
 		}
 		const converted = isHeif(of, contentType) && (await largeThumbnailUrl({ name: of, cid, version: at }, signal));
 		if (converted) return { kind: 'url', as: 'image', url: converted };
@@ -98,15 +100,6 @@
 		onMade(url);
 		// To the viewer: no list of pages beside the page, which fills the width.
 		return { kind: 'url', as: kind, url: `${url}#navpanes=0&view=FitH` };
-	}
-
-	function asText(data: Uint8Array): string | null {
-		try {
-			const text = new TextDecoder('utf-8', { fatal: true }).decode(data);
-			return /[\u0000-\u0008\u000e-\u001f]/.test(text) ? null : text;
-		} catch {
-			return null;
-		}
 	}
 
 	const unplayable = () => (failed = 'This browser cannot show the file. Download it to open it in another app.');
@@ -131,13 +124,15 @@
 		<img class="first-page" src={shown.url} alt="The first page" />
 		{@render incomplete('This browser shows only the first page here. Download the PDF to read all of it.')}
 	{:else if shown.kind === 'text'}
+		{@const { text, encoding, isGuess } = readText(shown.start, { contentType, chosen: chosenEncoding(name), isWhole: shown.whole })}
 		{#if place !== 'inset' && isMarkdown(name, contentType)}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-			<div class="paper" tabindex="0" aria-label="Text of the file" role="region"><Markdown source={shown.text} /></div>
+			<div class="paper" tabindex="0" aria-label="Text of the file" role="region"><Markdown source={text} /></div>
 		{:else}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-			<pre tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{shown.text}</pre>
+			<pre tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{text}</pre>
 		{/if}
+		{#if isGuess}<div class="note"><EncodingChooser {name} {encoding} /></div>{/if}
 		{#if !shown.whole}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}
 	{:else if shown.as === 'image'}
 		<img src={shown.url} alt="Preview" onerror={unplayable} />

@@ -77,7 +77,7 @@
 	{#if error}
 		<div class="notice tone-bad" role="alert">
 			<Icon name="warn" />
-			<p>Saving failed: {error}. Your text is still here. <button class="link" onclick={() => downloadBytes(draft.name, draft.encoded())}>Download it</button></p>
+			<p>Saving failed: {error}. Your text is still here. <button class="link" onclick={() => downloadBytes(draft.name, draft.encodedForDownload())}>Download it</button></p>
 		</div>
 	{/if}
 	{#if draft.conflict}
@@ -110,6 +110,9 @@
 			{/if}
 		</div>
 	{/if}
+	{#if !draft.encoding.startsWith('utf-')}
+		<p class="hint encoding">This file is read and saved as {draft.encoding}. If letters look wrong, close the editor and choose another encoding.</p>
+	{/if}
 </section>
 
 {#if discarding}
@@ -134,6 +137,10 @@
 	}
 	.notice .link {
 		text-decoration: underline;
+	}
+	.encoding {
+		padding: 8px 16px;
+		border-top: 1px solid var(--line);
 	}
 	.sides {
 		display: grid;

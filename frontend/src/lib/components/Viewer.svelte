@@ -52,7 +52,7 @@
 	function onkeydown(event: KeyboardEvent): void {
 		const target = event.target instanceof Element ? event.target : document.body;
 		// Players seek with the arrow keys, and a zoomed picture scrolls.
-		const isTaken = target.closest('video, audio, [role=menu], .zoomed') || (target !== document.body && target.closest('dialog') !== dialog);
+		const isTaken = target.closest('video, audio, select, [role=menu], .zoomed') || (target !== document.body && target.closest('dialog') !== dialog);
 		const to = { ArrowLeft: index - 1, ArrowRight: index + 1, Home: 0, End: files.length - 1 }[event.key];
 		if (to === undefined || isTaken || event.ctrlKey || event.metaKey || event.altKey) return;
 		event.preventDefault();

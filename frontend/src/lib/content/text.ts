@@ -3,6 +3,8 @@
  *
  * Invariant: encoding an unchanged text gives the original bytes, including a byte order mark and mixed line ends.
  */
+import { detectEncoding, type EncodingHints } from './detect';
+import { decode, encode } from './encoding';
 
 /** The largest file that is edited in the browser. */
 export const MAX_EDIT_BYTES = 1 << 20;
@@ -14,25 +16,38 @@ const LINE_END = /\r\n|\r|\n/g;
 export interface TextFile {
 	/** With `\n` line ends and no byte order mark. */
 	text: string;
+	encoding: string;
+	isGuess: boolean;
 	hasBom: boolean;
 	/** The original end of each line but the last. */
 	lineEnds: string[];
 }
 
-/** Decodes a file; null if it is not UTF-8 text. A NUL byte means binary data or UTF-16. */
-export function decodeText(bytes: Uint8Array): TextFile | null {
-	if (bytes.includes(0)) return null;
-	let raw: string;
+/** Decodes any bytes, for display. */
+export function readText(bytes: Uint8Array, hints: EncodingHints = {}): TextFile {
+	const { encoding, isGuess } = detectEncoding(bytes, hints);
+	const raw = decode(bytes, encoding, hints.isWhole);
+	const hasBom = raw.startsWith(BOM);
+	return { text: raw.slice(hasBom ? 1 : 0).replace(LINE_END, '\n'), encoding, isGuess, hasBom, lineEnds: raw.match(LINE_END) ?? [] };
+}
+
+/** Whether there are control characters other than white space, a terminal's escapes and the end mark of DOS. */
+// eslint-disable-next-line no-control-regex -- they are what it looks for
+export const looksBinary = ({ text }: TextFile): boolean => /[\0-\x08\x0e-\x19\x1c-\x1f]/.test(text);
+
+/** Decodes a file for editing; null if it is binary, or if a save would change bytes that the user has not touched. */
+export function decodeText(bytes: Uint8Array, hints: EncodingHints = {}): TextFile | null {
+	const file = readText(bytes, hints);
+	if (file.text.includes('\0') || (file.isGuess && looksBinary(file))) return null;
 	try {
-		raw = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+		const saved = encodeText(file.text, file);
+		return saved.length === bytes.length && saved.every((byte, index) => byte === bytes[index]) ? file : null;
 	} catch {
 		return null;
 	}
-	const hasBom = raw.startsWith(BOM);
-	return { text: raw.slice(hasBom ? 1 : 0).replace(LINE_END, '\n'), hasBom, lineEnds: raw.match(LINE_END) ?? [] };
 }
 
-/** Encodes an edit of `original`. Lines that were there before keep their ends, and new lines get the most common one. */
+/** Encodes an edit of `original`. Lines that were there before keep their ends, and new lines get the most common one. @throws as {@link encode} does. */
 export function encodeText(text: string, original: TextFile): Uint8Array<ArrayBuffer> {
 	const oldLines = original.text.split('\n');
 	// For each line's text, the ends that it had, last first.
@@ -53,7 +68,7 @@ export function encodeText(text: string, original: TextFile): Uint8Array<ArrayBu
 		previous = previous === '\r' && line === '' && end === '\n' ? '\r' : end;
 		return line + previous;
 	});
-	return new TextEncoder().encode((original.hasBom ? BOM : '') + ended.join(''));
+	return encode((original.hasBom ? BOM : '') + ended.join(''), original.encoding);
 }
 
 function mostCommon(lineEnds: string[]): string {

@@ -15,6 +15,9 @@ const BY_EXTENSION: Record<string, string> = {
 	zst: 'application/zstd', '7z': 'application/x-7z-compressed', wasm: 'application/wasm'
 };
 
+/** Text that systems store under other types: with Excel installed, Windows calls a CSV file `application/vnd.ms-excel`. */
+const TEXT_NAME = /\.(txt|csv|tsv|ini|cfg|conf|srt|vtt|vcf|ics|bat|cmd|ps1|reg)$/i;
+
 const TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 
 /** The type to store a file under: what the browser says, else what the name says. */
@@ -44,7 +47,7 @@ export function kindOf(name: string, contentType?: string | null): Kind {
 	if (type === 'application/pdf') return 'pdf';
 	if (/zip|tar|compressed|zstd|x-xz/.test(type)) return 'archive';
 	if (type.startsWith('text/') || /\b(json|xml|javascript|yaml|toml|x-sh|sql)\b/.test(type)) return 'text';
-	return 'other';
+	return TEXT_NAME.test(name) ? 'text' : 'other';
 }
 
 /** Whether there is something to see of a file; small ones of unknown kind may be text. */

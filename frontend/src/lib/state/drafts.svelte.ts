@@ -13,6 +13,7 @@ import { dateAttributes, modeAttributes } from '$lib/format/meta';
 import { bytes } from '$lib/format/format';
 import { kindOf, typeOf } from '$lib/format/kind';
 import { beside } from '$lib/format/names';
+import { chosenEncoding } from './encoding-choice.svelte';
 import { settings } from './settings.svelte';
 
 /** How many names like `a (1).txt` are tried for a copy. */
@@ -49,6 +50,10 @@ export class Draft {
 		return this.text !== this.#savedText;
 	}
 
+	get encoding(): string {
+		return this.#original.encoding;
+	}
+
 	/** Saves over the version that was edited. Returns false, and sets `conflict`, if the file has changed since. */
 	save(): Promise<boolean> {
 		return this.#saveOver(this.#version);
@@ -83,6 +88,15 @@ export class Draft {
 		return encodeText(this.text, this.#original);
 	}
 
+	/** The same, or UTF-8 if the file's encoding cannot hold the text. */
+	encodedForDownload(): Uint8Array<ArrayBuffer> {
+		try {
+			return this.encoded();
+		} catch {
+			return encodeText(this.text, { ...this.#original, encoding: 'utf-8', hasBom: true });
+		}
+	}
+
 	async #saveOver(version: string | null): Promise<boolean> {
 		// The user may go on typing during the save.
 		const [text, body] = [this.text, this.encoded()];
@@ -96,7 +110,7 @@ export class Draft {
 			const current = await readSmall(this.name, MAX_EDIT_BYTES);
 			// An earlier save may have succeeded although its response was lost.
 			if (!current || !hasBytes(current, body)) {
-				this.conflict = { head: current?.head ?? null, text: (current?.bytes && decodeText(current.bytes)?.text) ?? null };
+				this.conflict = { head: current?.head ?? null, text: (current?.bytes && decodeText(current.bytes, { chosen: this.#original.isGuess ? this.encoding : undefined })?.text) ?? null };
 				return false;
 			}
 			this.#version = api.versionOf(current.head);
@@ -161,8 +175,8 @@ class Drafts {
 		if (!file.bytes) throw new Error(`the file is larger than the editor's limit of ${limit()}; download it to edit it`);
 		if (file.head.conflicts > 0) throw new Error(HAS_CONFLICTS);
 		if ('link' in file.head.attributes) throw new Error('the file is a symbolic link');
-		const original = decodeText(file.bytes);
-		if (!original) throw new Error('the file is not UTF-8 text, and saving it here would damage it; download it to edit it');
+		const original = decodeText(file.bytes, { contentType: file.head.contentType, chosen: chosenEncoding(name) });
+		if (!original) throw new Error('the file is not plain text in one encoding, and saving it here would damage it; download it to edit it');
 		const draft = new Draft(name, file.head, original);
 		this.#byName.set(name, draft);
 		return draft;
