@@ -7,7 +7,7 @@ import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
-import { inspect } from '../../harness/browser/inspect.mjs';
+import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { film, wav } from '../../harness/browser/media.mjs';
 import { photo } from '../../harness/browser/photos.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
@@ -328,10 +328,64 @@ test('an edit keeps the byte order mark and line ends, and a conflict loses neit
 	await page.getByRole('heading', { level: 1, name: 'shopping (1).txt' }).waitFor();
 	assert.deepEqual([String(await stored(node, name)), String(await stored(node, 'notes/shopping (1).txt'))], ['theirs\n', '\ufeffmilk\r\nmine\r\n']);
 
-	for (const [bytes, refusal] of [[Buffer.from('grün', 'latin1'), 'is not UTF-8 text'], [Buffer.alloc((1 << 20) + 1, `${'a line'.repeat(12)}\n`), 'limit of 1 MiB']]) {
+	for (const [bytes, refusal] of [[Buffer.alloc(8), 'is not plain text'], [Buffer.alloc((1 << 20) + 1, `${'a line'.repeat(12)}\n`), 'limit of 1 MiB']]) {
 		await node.put('notes/shopping (1).txt', bytes, 'text/plain');
 		await page.getByRole('button', { name: 'Edit' }).click();
 		await page.getByText(refusal).waitFor();
 	}
+	await close(page);
+});
+
+test('text from other systems is shown and saved in its own encoding', async () => {
+	const name = 'notes/prices.csv';
+	await node.put(name, Buffer.from('K\xe4se;5 \x80\r\n', 'latin1'), 'application/vnd.ms-excel');
+	const page = await visit(`/file/${name}`);
+	await page.getByText('Käse;5 €').waitFor();
+	await inspect(page, 'encoding');
+	await page.getByLabel('Try another encoding').selectOption('Greek');
+	await page.getByRole('button', { name: 'Edit' }).click();
+	const editor = page.getByLabel('Your version');
+	assert.equal(await editor.inputValue(), 'Kδse;5 €\n');
+	await editor.fill('🧀');
+	await page.keyboard.press('Control+s');
+	await page.getByText('has no “🧀”').waitFor();
+	await inspectIfFull(page, 'encoding-refused');
+	await editor.fill('Kδse;5 €\nα\n');
+	await page.keyboard.press('Control+s');
+	await page.getByText('Saved', { exact: true }).waitFor();
+	assert.equal((await stored(node, name)).toString('latin1'), 'K\xe4se;5 \x80\r\n\xe1\r\n');
+	await close(page);
+});
+
+test('system files are hidden until asked for, and a selection leaves them alone', async () => {
+	for (const name of ['._lake.jpg', '.DS_Store', 'lake.jpg']) await node.put(`mac/${name}`, 'x');
+	const page = await visit('/files/mac');
+	await row(page, 'mac/lake.jpg').waitFor();
+	assert.equal(await page.locator('[data-row]').count(), 1);
+	await inspect(page, 'system-files');
+	await page.keyboard.press('Control+a');
+	await page.keyboard.press('Delete');
+	await page.getByText('This folder has only system files').waitFor();
+	await inspectIfFull(page, 'system-files-only');
+	await page.getByLabel('Show 2 system files').check();
+	await page.reload();
+	await row(page, 'mac/._lake.jpg').waitFor();
+	await close(page);
+});
+
+test('a reload during Undo asks first, and the next page says what was interrupted', async () => {
+	await node.put('letters/a.txt', 'x');
+	const page = await visit('/files/letters');
+	await act(page, 'letters/a.txt', 'Delete');
+	await page.route('**/v1/copy', () => {});
+	await page.getByRole('button', { name: 'Undo' }).click();
+	await page.getByText('Restoring a.txt…').waitFor();
+	await Promise.all([page.waitForEvent('dialog').then((dialog) => dialog.accept()), page.reload()]);
+	await page.getByText('“Restoring a.txt” may be unfinished').waitFor();
+	await inspect(page, 'interrupted');
+	await page.getByRole('link', { name: 'Look for the rest in the trash' }).click();
+	await page.getByRole('heading', { name: 'Trash of letters' }).waitFor();
+	await page.getByRole('button', { name: 'Got it' }).click();
+	await page.getByTestId('interrupted').waitFor({ state: 'detached' });
 	await close(page);
 });
