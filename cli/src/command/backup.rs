@@ -16,6 +16,7 @@ use kepler_protocol::api::{
     BackupTargetState, BackupTask, NewBackup,
 };
 use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, size};
 use serde_json::json;
 
@@ -86,7 +87,12 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
             proposal.every_secs = every_secs;
             proposal.append_only = append_only;
             proposal.options = options.clone();
-            let check = check_proposal(client, &proposal).await?;
+            let mut check = check_proposal(client, &proposal).await?;
+            if check.lacks_bucket && is_interactive(output.is_json()) {
+                require_yes("The bucket does not exist, so its name may be mistyped. Create it?").await?;
+                proposal.create_bucket = true;
+                check = check_proposal(client, &proposal).await?;
+            }
             let password = password_after(output, &check, &target).await?;
             shown_warnings = check.warnings;
             password

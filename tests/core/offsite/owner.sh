@@ -47,13 +47,22 @@ bucket=s3:http://127.0.0.1:3009/bucket
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
 passes $bucket
 grep 'the bucket does not exist' said
+add_at_terminal() { script --quiet --return --command "kepler backup add new $1" /dev/null; }
+refuses cancelled add_at_terminal $bucket <<<n
+if grep 'recovery sheet' said; then fail 'a sheet for a missing bucket'; fi
 [ -z "$(provider ls)" ] || fail 'the check created the bucket'
-provider mkdir bucket
+refuses 'type the password back' add_at_terminal $bucket <<<$'y\n'
+[ -n "$(provider ls)" ] || fail 'the bucket was not created before the sheet'
 passes $bucket/home
 [ -z "$(provider ls bucket/)" ] || fail 'the check left something in the bucket'
 AWS_SECRET_ACCESS_KEY=wrong stops_at SignatureDoesNotMatch $bucket
 provider key create --read bucket/ --json >reader
 AWS_ACCESS_KEY_ID=$(jq -r .id reader) AWS_SECRET_ACCESS_KEY=$(jq -r .secret reader) stops_at AccessDenied $bucket
+provider key create --read typo/ --json >reader
+AWS_ACCESS_KEY_ID=$(jq -r .id reader) AWS_SECRET_ACCESS_KEY=$(jq -r .secret reader) \
+  refuses 'create the missing bucket' add_at_terminal "${bucket%/*}/typo" <<<y
+head -c 2000000 /dev/zero | provider put --quiet - bucket/foreign/config
+stops_at 'belongs to no repository' $bucket/foreign
 stops_at 'this cluster itself' s3:http://127.0.0.1:3002/anna
 cheap_repository repo
 provider sync --quiet repo kepler:bucket/old

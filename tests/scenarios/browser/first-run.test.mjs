@@ -65,6 +65,10 @@ async function addBackup(page, bucket) {
 	await inspect(page, 'backup-target');
 	await fill(page, { 'Secret key': key.secret });
 	await press(page, 'Check and continue');
+	await page.getByText('The server has no bucket of this name.').waitFor();
+	assert.equal(await page.getByTestId('backup-password').count(), 0);
+	await inspect(page, 'backup-no-bucket', { coveredBy: 'first-run' });
+	await press(page, 'Create the bucket');
 	await page.getByLabel('I have a copy of this sheet').check();
 	await inspect(page, 'backup-sheet');
 	await confirm(page, 'Start the backup');

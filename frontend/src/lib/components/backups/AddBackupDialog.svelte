@@ -27,6 +27,7 @@
 	let appendOnly = $state(false);
 	let existingPassword = $state('');
 	let takesOver = $state(false);
+	let lacksBucket = $state(false);
 	let passedCheck = $state.raw<BackupCheck | null>(null);
 	/** The command that allows the folder, after a check has refused it. */
 	let permission = $state.raw<{ machine: string; command: string } | null>(null);
@@ -41,14 +42,16 @@
 		options: { ...toOptions(schedule), take_over: takesOver }
 	});
 
-	async function check(): Promise<void> {
+	async function check(createsBucket = false): Promise<void> {
 		const { machine } = place;
 		const checked = proposal;
 		permission = null;
-		const result = await api.backups.check(checked);
+		lacksBucket = false;
+		const result = await api.backups.check(createsBucket ? { ...checked, create_bucket: true } : checked);
 		if (proposal !== checked) throw new Error('The form was changed during the check. Check again.');
 		if (result.command) permission = { machine, command: result.command };
 		else if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
+		else if (result.lacks_bucket) lacksBucket = true;
 		else passedCheck = result;
 	}
 
@@ -67,10 +70,12 @@
 
 	function clearOutcome(): void {
 		permission = null;
+		lacksBucket = false;
 		submission.error = null;
 	}
 
 	const onsubmit = submission.handler(() => (passedCheck ? add() : check()));
+	const createBucket = submission.handler(() => check(true));
 </script>
 
 <Dialog title="Add a backup" busy={submission.busy} {onclose}>
@@ -106,6 +111,12 @@
 		{/if}
 	</form>
 	<ErrorNotice text={submission.error} />
+	{#if lacksBucket}
+		<div class="grid tight" {@attach (step) => step.scrollIntoView({ block: 'nearest' })}>
+			<ErrorNotice text="The server has no bucket of this name. Check its spelling, or create it." />
+			<p><button class="button" onclick={createBucket}>Create the bucket</button></p>
+		</div>
+	{/if}
 	{#if permission}
 		<div class="grid tight" role="status" {@attach (step) => step.scrollIntoView({ block: 'nearest' })}>
 			<Notice tone="info" text="Allow this folder on {permission.machine} first, and then check again. The command restarts KeplerFS there." />
