@@ -101,7 +101,18 @@ async function addPerson(page) {
 async function restoreFolder(page) {
 	await page.getByRole('link', { name: /^Backups/ }).click();
 	await follow(page, 'Restore…');
-	await fill(page, { Path: '/Photos/' });
+	await fill(page, { Path: '/photos/' });
+	await press(page, 'Preview the restore');
+	await page.getByText('did you mean Photos?').waitFor();
+	await confirm(page, 'Back');
+	await press(page, 'Browse…');
+	await press(page, 'Open Photos');
+	await confirm(page, 'Choose trip.txt');
+	assert.equal(await page.getByLabel('Path', { exact: true }).inputValue(), 'Photos/trip.txt');
+	await press(page, 'Browse…');
+	await page.getByRole('button', { name: 'Choose trip.txt' }).waitFor();
+	await inspect(page, 'backup-browse');
+	await confirm(page, 'Choose this folder');
 	await press(page, 'Preview the restore');
 	await page.getByText('1 file will come back.').waitFor();
 	await inspect(page, 'backup-preview');

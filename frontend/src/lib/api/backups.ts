@@ -6,6 +6,8 @@ import { lines, parseLine } from './lines';
 import type {
 	BackupChange,
 	BackupCheck,
+	BackupFolder,
+	BackupFolderQuery,
 	BackupInfo,
 	BackupProposal,
 	BackupRestoreEvent,
@@ -40,6 +42,8 @@ export async function remove(name: string): Promise<void> {
 }
 
 export const snapshots = (source: BackupSource, signal?: AbortSignal): Promise<BackupSnapshots> => post('/v1/backup-snapshots', source, { signal });
+
+export const folder = (query: BackupFolderQuery, signal: AbortSignal): Promise<BackupFolder> => post('/v1/backup-snapshots/folder', query, { signal });
 
 /** The events of a restore or a dry run. Aborting `signal` stops it. */
 export async function* restore(body: BackupSnapshotRestore, signal: AbortSignal): AsyncGenerator<BackupRestoreEvent> {

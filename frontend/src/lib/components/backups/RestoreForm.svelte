@@ -7,6 +7,7 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import Notice from '../Notice.svelte';
 	import TextField from '../TextField.svelte';
+	import SnapshotBrowser from './SnapshotBrowser.svelte';
 	import SnapshotRestoreDialog from './SnapshotRestoreDialog.svelte';
 
 	const { source, listing }: { source: BackupSource; listing: BackupSnapshots } = $props();
@@ -15,6 +16,10 @@
 	let snapshot = $state<string>();
 	let scope = $state<'path' | 'files' | 'cluster'>('path');
 	let path = $state('');
+	/** It is sent untrimmed: a name may end with a blank, and a file may be named like a folder. */
+	let chosenPath = '';
+	let isBrowsing = $state(false);
+	let browsedFolder = $state('');
 	let destination = $state('');
 	let replace = $state(false);
 	let request = $state.raw<BackupSnapshotRestore | null>(null);
@@ -24,9 +29,16 @@
 		request = { from: source, snapshot, replace, ...selection() };
 	}
 
+	function choose(name: string): void {
+		chosenPath = name;
+		path = name;
+		isBrowsing = false;
+	}
+
 	function selection(): Pick<BackupSnapshotRestore, 'path' | 'to'> {
 		if (scope === 'cluster') return {};
-		const name = scope === 'path' ? trimSlashes(path) : '';
+		const exactPath = path === chosenPath ? path : trimSlashes(path);
+		const name = scope === 'path' ? exactPath : '';
 		const to = trimSlashes(destination);
 		// Without a path and a destination, the node would restore people and settings too.
 		return name === '' ? { to: to || '/' } : { path: name, to: to || null };
@@ -56,7 +68,10 @@
 				<label class="choice"><input type="radio" name={id} value="cluster" bind:group={scope} />Everything: files, people and settings</label>
 			</fieldset>
 			{#if scope === 'path'}
-				<TextField label="Path" required placeholder="Family/Photos" hint="If you are not sure of it, the preview of all files lists what is missing." bind:value={path} />
+				<div class="path">
+					<TextField label="Path" required placeholder="Family/Photos" bind:value={path} />
+					<button type="button" class="button" onclick={() => (isBrowsing = true)}>Browse…</button>
+				</div>
 			{/if}
 			{#if scope === 'cluster'}<Notice tone="info" text="In a new cluster, add all machines first." />
 			{:else}<TextField label="Restore to" placeholder="The original place" bind:value={destination} />{/if}
@@ -69,4 +84,14 @@
 	</form>
 {/if}
 
+{#if isBrowsing && snapshot}<SnapshotBrowser {source} {snapshot} bind:folder={browsedFolder} onchoose={choose} onclose={() => (isBrowsing = false)} />{/if}
 {#if request}<SnapshotRestoreDialog {request} onclose={() => (request = null)} />{/if}
+
+<style>
+	.path {
+		display: grid;
+		grid-template-columns: minmax(0, 1fr) auto;
+		align-items: end;
+		gap: 8px;
+	}
+</style>
