@@ -208,7 +208,8 @@ def backups(_):
     source = {"backup": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}
     admin("POST /v1/backup-target", {"target": source["backup"]})
     admin("POST /v1/backup-check", {"name": "other", "target": source["backup"] + "-other"})
-    admin("POST /v1/backup-snapshots", source)
+    newest = admin("POST /v1/backup-snapshots", source)["snapshots"][0]
+    admin("POST /v1/backup-snapshots/folder", {"from": source, "snapshot": newest["id"]})
     finishes(admin("POST /v1/backup-snapshots/restore", {"from": source, "dry_run": True}))
     admin("DELETE /v1/backups/{name}", name="usb")
 
