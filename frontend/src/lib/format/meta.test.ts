@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { modeAttributes, modified } from './meta';
+import { modeAttributes, modified, withPinnedDate } from './meta';
 
 const WRITTEN = '2026-03-01T12:00:00.000Z';
 
@@ -26,5 +26,15 @@ describe('the metadata of S3 clients', () => {
 		[{ 'meta.mode': '2' }, undefined]
 	])('keeps the mode of a file with %j', (attributes, mode) => {
 		expect(modeAttributes(attributes).mode).toBe(mode);
+	});
+});
+
+describe('withPinnedDate', () => {
+	it('dates an undated file by its write', () => {
+		expect(withPinnedDate({ created_at: WRITTEN })).toEqual({ mtime: WRITTEN, 'kepler.pinned': WRITTEN });
+	});
+
+	it.each<Record<string, string>>([{ 'meta.mtime': '1' }, { mtime: 'soon' }, { full: 'é'.repeat(4090) }])('leaves dated or full attributes: %#', (attributes) => {
+		expect(withPinnedDate({ created_at: WRITTEN, attributes })).toEqual(attributes);
 	});
 });

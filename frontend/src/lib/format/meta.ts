@@ -55,3 +55,15 @@ export function dateAttributes(time: number): Attributes {
 	const year = date.getUTCFullYear();
 	return year >= 0 && year <= 9999 ? { mtime: date.toISOString() } : {};
 }
+
+/** The 8,192 bytes of a file's attributes, less a pinned date and the node's own additions. */
+const MAX_BYTES_TO_PIN = 7800;
+
+/** The attributes for a copy of a file's content that keeps its date, as `file_meta::pinned` writes them. */
+export function withPinnedDate(file: Dated): Attributes {
+	const attributes = file.attributes ?? {};
+	const isDated = 'mtime' in attributes || modified(file) !== Date.parse(file.created_at);
+	const bytes = new TextEncoder().encode(Object.entries(attributes).flat().join('')).length;
+	if (isDated || bytes > MAX_BYTES_TO_PIN) return attributes;
+	return { ...attributes, mtime: file.created_at, 'kepler.pinned': file.created_at };
+}

@@ -28,8 +28,8 @@ export class Below {
 				let after: string | null = null;
 				do {
 					const page: Awaited<ReturnType<typeof api.list>> = await api.list({ prefix, after, limit: PAGE }, this.#abort.signal);
-					for (const { name, cid, etag, size, content_type, attributes } of page.files) {
-						list.push({ name, cid, etag, content_type, attributes });
+					for (const { name, cid, etag, size, content_type, attributes, created_at } of page.files) {
+						list.push({ name, cid, etag, content_type, attributes, created_at });
 						if (isFolder(name)) continue;
 						this.count += 1;
 						if (isSystemFile(name, prefix)) this.systemFileCount += 1;

@@ -4,6 +4,7 @@
  */
 import { api, ApiError, Unreachable, type FileEntry } from '$lib/api';
 import { count, plural } from '$lib/format/format';
+import { withPinnedDate } from '$lib/format/meta';
 import { commonFolder, isFolder, shortName } from '$lib/format/names';
 import { restoreVersion } from './restoring';
 import { session } from './session.svelte';
@@ -12,7 +13,7 @@ import { toasts, type Failure } from './toasts.svelte';
 import { inTurns } from './turns';
 
 /** A deleted file, or the marker of a deleted folder. */
-export type Deleted = Pick<FileEntry, 'name' | 'cid' | 'etag' | 'content_type' | 'attributes'>;
+export type Deleted = Pick<FileEntry, 'name' | 'cid' | 'etag' | 'content_type' | 'attributes' | 'created_at'>;
 
 /** Brings files and folders back. It shows progress at once, because the nodes check every chunk of a large file. */
 export async function undo(files: Deleted[], changed?: () => Promise<void>): Promise<void> {
@@ -40,10 +41,10 @@ export async function undo(files: Deleted[], changed?: () => Promise<void>): Pro
 
 const isTemporary = (error: unknown): boolean => error instanceof Unreachable || (error instanceof ApiError && error.status >= 500);
 
-async function bringBack({ name, cid, etag, content_type, attributes }: Deleted): Promise<void> {
+async function bringBack({ name, cid, etag, content_type, attributes, created_at }: Deleted): Promise<void> {
 	const version = api.versionOf({ etag });
 	// Only a reader of the whole store may copy from a CID.
-	const source = session.may('read', '') ? { cid, content_type, attributes: attributes ?? undefined } : { from: name, version };
+	const source = session.may('read', '') ? { cid, content_type, attributes: withPinnedDate({ attributes, created_at }) } : { from: name, version };
 	try {
 		if (isFolder(name)) await api.folders.make(name, attributes ?? {});
 		else await api.copy(source, name, settings.durability);
