@@ -153,7 +153,7 @@ test("another machine's disk is drained, used again, lost and replaced", async (
 	const state = (word) => row.getByText(word, { exact: true }).waitFor();
 	await press(page.getByRole('region', { name: 'node-b' }), 'Add a disk');
 	await fill(page, { 'Its folder': '/mnt/new disk' });
-	await page.getByText(`sudo kepler init --set CHUNK_DIRS='${disk},/mnt/new disk'`).waitFor();
+	await page.getByText(`kepler init --user --set CHUNK_DIRS='${disk},/mnt/new disk'`).waitFor();
 	await confirm(page, 'Done');
 
 	assert.equal(await page.getByRole('button', { name: 'Drain…' }).count(), 1, 'a data directory cannot be drained');

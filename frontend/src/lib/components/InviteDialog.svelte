@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { api, type CreatedInvitation } from '$lib/api';
 	import { dateTime } from '$lib/format/format';
+	import { publicNameAdvice, settingsSource } from '$lib/format/installation';
 	import { explain } from '$lib/state/explain';
 	import { live } from '$lib/state/live.svelte';
 	import ContainerInvitation from './ContainerInvitation.svelte';
@@ -46,8 +47,8 @@
 			{#each made.forecast?.lines ?? [] as line (line)}<p><NodeText text={line} /></p>{/each}
 			{#if made.local_only}
 				<p class="hint">
-					This works only inside your network. For a machine elsewhere, forward one machine's TCP and UDP ports on the router, run
-					<code>kepler init --address PUBLIC_NAME</code> there (in a container, set <code>ADVERTISE_ADDR</code>), and invite again.
+					This works only inside your network. For a machine elsewhere, forward the TCP and UDP ports of {live.me} on the router,
+					<NodeText text={publicNameAdvice(settingsSource(live.machines, live.me))} />, and invite again.
 				</p>
 			{/if}
 			<p class="hint">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>

@@ -1,7 +1,6 @@
-/** The states of a disk in words, what can be done in each, and the command that lists a machine's disks. */
+/** The states of a disk in words, what can be done in each, and the setting that lists a machine's disks. */
 import type { DiskAction, DiskStatus } from '$lib/api';
 import type { StateStyle } from './health';
-import { shellWord } from './names';
 
 export const DATA_DIR_ID = '00000000';
 
@@ -23,7 +22,7 @@ export const DISK_ACTIONS: Record<DiskAction, { label: string; effect: string; d
 	resume: { label: 'Use again', effect: 'The disk gets new data again.' },
 	replace: {
 		label: 'Replace',
-		effect: 'First mount an empty disk at this path, and run `sudo kepler start` there. The old disk is given up. Data that only it held must come from a backup.',
+		effect: 'The old disk is given up. Data that only it held must come from a backup.',
 		danger: true
 	},
 	forget: {
@@ -43,5 +42,5 @@ export function actionsFor({ id, state }: DiskStatus): DiskAction[] {
 /** The folders in the machine's `CHUNK_DIRS`. */
 export const listedFolders = (disks: DiskStatus[]): string[] => disks.filter(({ id, state }) => id !== DATA_DIR_ID && state !== 'unlisted').map(({ path }) => path);
 
-/** The command that makes these the machine's only further disks. */
-export const listCommand = (folders: string[]): string => `sudo kepler init --set CHUNK_DIRS=${shellWord([...new Set(folders)].join())}`;
+/** The `CHUNK_DIRS` that makes these the machine's only further disks. */
+export const chunkDirs = (folders: string[]): string => [...new Set(folders)].join();

@@ -4,7 +4,7 @@
 	import { isLoopback } from '$lib/format/links';
 	import { live } from '$lib/state/live.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
-	import Secret from '../Secret.svelte';
+	import SettingChange from '../SettingChange.svelte';
 	import TextField from '../TextField.svelte';
 
 	const { onclose }: { onclose: () => void } = $props();
@@ -29,7 +29,7 @@
 		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id} ({machine.addr}).</p>
 	{:else if machine}
 		<p>First open the web UI of {machine.id} to the network, unless you have done so. Then forward TCP ports 443 and 80 to its port.</p>
-		<Secret label="Run on {machine.id}" text="sudo kepler init --set HTTP_BIND_ADDR=0.0.0.0" />
+		<SettingChange machine={machine.id} name="HTTP_BIND_ADDR" value="0.0.0.0" />
 	{/if}
 	<TextField label="Public name" data-first required inputmode="url" placeholder="home.example.org" hint="A DNS name that leads to your home, such as one from a dynamic DNS service." bind:value={name} />
 	<TextField label="Email for the authority" type="email" placeholder="Optional" bind:value={email} />

@@ -48,7 +48,7 @@
 			<StayChoice bind:stay />
 		{:else if !offersPassword}
 			<p>To set this cluster up, open the link that <code>kepler init</code> printed. A container writes it to its log.</p>
-			<p class="muted">For a new link, run <code>kepler open</code> on the machine.</p>
+			<p class="muted">For a new link, run <code>kepler open</code> on the machine, or in its container.</p>
 		{:else}
 			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" oninput={() => signIn.reset()} bind:value={user} /></label>
 			<label class="field"><span>Password</span><input class="input" type="password" required autocomplete="current-password" bind:value={password} /></label>

@@ -1,14 +1,15 @@
 <!-- One disk of a machine, with the actions that its state allows. -->
 <script lang="ts">
 	import { api, type DiskAction, type DiskStatus } from '$lib/api';
-	import { actionsFor, DATA_DIR_ID, DISK_ACTIONS, DISK_STATES, listCommand, listedFolders } from '$lib/format/disks';
+	import { actionsFor, chunkDirs, DATA_DIR_ID, DISK_ACTIONS, DISK_STATES, listedFolders } from '$lib/format/disks';
 	import { bytes } from '$lib/format/format';
+	import { newDiskAdvice, settingsSource } from '$lib/format/installation';
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
 	import NodeText from '../NodeText.svelte';
 	import Notice from '../Notice.svelte';
-	import Secret from '../Secret.svelte';
+	import SettingChange from '../SettingChange.svelte';
 
 	interface Props {
 		machine: string;
@@ -54,14 +55,15 @@
 	{#each remarks as text, index (index)}<Notice tone="warn" {text} />{/each}
 	{#if disk.adopted}<p class="muted">Its folder <code>adopted</code> has {size(disk.adopted.bytes)}. <a href="/cluster/health">Health</a> says when you can delete it.</p>{/if}
 	{#if isRemovable}
-		<Secret label="To remove it, run on {machine}" text={listCommand(listedFolders(disks).filter((path) => path !== disk.path))} />
-		<p class="hint">For a container, change the variable <code>CHUNK_DIRS</code> instead.</p>
+		<p>To remove it:</p>
+		<SettingChange {machine} name="CHUNK_DIRS" value={chunkDirs(listedFolders(disks).filter((path) => path !== disk.path))} />
 	{/if}
 
 	{#if chosen}
 		{@const action = chosen}
 		{@const { label, effect, danger } = DISK_ACTIONS[action]}
 		<ActionDialog title="{label}: {disk.path} on {machine}" {label} {danger} action={() => apply(action)} {onclose}>
+			{#if action === 'replace'}<p>First mount an empty disk at this path, and <NodeText text={newDiskAdvice(settingsSource(live.machines, machine))} />.</p>{/if}
 			<p><NodeText text={effect} /></p>
 			{#if danger && live.summary && live.summary.files.state !== 'safe'}<Notice tone="warn" text={live.summary.files.text} />{/if}
 			{#if action === 'replace'}<label class="choice"><input type="checkbox" bind:checked={force} />Use the folder anyway if no separate disk is mounted there</label>{/if}

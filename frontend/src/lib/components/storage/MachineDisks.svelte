@@ -1,12 +1,12 @@
 <!-- The disks of one machine, and the command that adds one. -->
 <script lang="ts">
 	import { api, type Member } from '$lib/api';
-	import { listCommand, listedFolders } from '$lib/format/disks';
+	import { chunkDirs, listedFolders } from '$lib/format/disks';
 	import { Remote } from '$lib/state/remote.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
 	import Loaded from '../Loaded.svelte';
-	import Secret from '../Secret.svelte';
+	import SettingChange from '../SettingChange.svelte';
 	import StatusBadge from '../StatusBadge.svelte';
 	import TextField from '../TextField.svelte';
 	import DiskRow from './DiskRow.svelte';
@@ -49,9 +49,8 @@
 		<p>Mount the disk below <code>/mnt</code>, <code>/media</code> or <code>/srv</code>, with <code>nofail</code> in <code>/etc/fstab</code>.</p>
 		<TextField label="Its folder" data-first placeholder="/mnt/disk2" hint="An empty folder. The path starts with a slash, and has no comma." bind:value={folder} />
 		{#if /^\/[^,]+$/.test(folder.trim())}
-			<Secret label="Run on {machine}" text={listCommand([...listedFolders(remote.value), folder.trim()])} />
-			<p class="hint">Only a person at the machine can allow a folder. The command restarts KeplerFS there, and the disk then appears here.</p>
-			<p class="hint">For a container, mount the folder as a volume and set the variable <code>CHUNK_DIRS</code> instead.</p>
+			<SettingChange {machine} name="CHUNK_DIRS" value={chunkDirs([...listedFolders(remote.value), folder.trim()])} addsFolder />
+			<p class="hint">Only a person at the machine can allow a folder. The disk then appears here.</p>
 		{/if}
 		{#snippet actions()}<button class="button primary" onclick={() => (isAdding = false)}>Done</button>{/snippet}
 	</Dialog>
