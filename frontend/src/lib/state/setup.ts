@@ -18,6 +18,12 @@ export const stepHref = (step: SetupStep | 'end'): string => `${OWNER_PAGES.setu
 
 export const isAdmin = ({ grants }: UserInfo): boolean => may(grants, 'admin', '');
 
+/** An admin without a password cannot sign in, and does not count. */
+export function isOnlyAdmin({ name }: UserInfo, users: UserInfo[]): boolean {
+	const admins = users.filter((user) => isAdmin(user) && user.has_password);
+	return admins.length === 1 && admins[0]?.name === name;
+}
+
 export const advises = ({ remedies }: Summary, action: string): boolean => remedies.some((remedy) => remedy.action === action);
 
 export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null, alertTests: Submission[] = []): Record<SetupStep, boolean> {

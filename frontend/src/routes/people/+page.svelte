@@ -7,6 +7,7 @@
 	import Icon from '$lib/components/Icon.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
+	import OnlyAdminNotice from '$lib/components/people/OnlyAdminNotice.svelte';
 	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
 	import RemoveFactorDialog from '$lib/components/people/RemoveFactorDialog.svelte';
 	import ResetDialog from '$lib/components/people/ResetDialog.svelte';
@@ -21,6 +22,7 @@
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
+	import { isOnlyAdmin } from '$lib/state/setup';
 	import { toasts } from '$lib/state/toasts.svelte';
 
 	type Person = UserInfo & { hasSecondFactor: boolean };
@@ -108,7 +110,7 @@
 </div>
 
 {#if dialog?.kind === 'add'}<PersonDialog {onsaved} {onclose} />
-{:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} {onsaved} {onclose} />
+{:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} isOnlyAdmin={isOnlyAdmin(dialog.user, users.value ?? [])} {onsaved} {onclose} />
 {:else if dialog?.kind === 'quota'}<QuotaDialog folder={dialog.user.home} {onclose} />
 {:else if dialog?.kind === 'reset'}<ResetDialog user={dialog.user.name} {onsaved} {onclose} />
 {:else if dialog?.kind === 'remove-factor'}<RemoveFactorDialog user={dialog.user.name} {onclose} />
@@ -117,6 +119,7 @@
 {:else if dialog?.kind === 'remove'}
 	{@const { user } = dialog}
 	<Dialog title="Remove {user.name}?" {onclose}>
+		{#if isOnlyAdmin(user, users.value ?? [])}<OnlyAdminNotice name={user.name} />{/if}
 		<p class="break">Their devices, app keys and links stop working. The files in {visible(user.home)} are kept.</p>
 		{#snippet actions()}
 			<button class="button" onclick={onclose}>Cancel</button>

@@ -9,15 +9,17 @@
 	import { toasts } from '$lib/state/toasts.svelte';
 	import Dialog from '../Dialog.svelte';
 	import PermissionRows from '../PermissionRows.svelte';
+	import OnlyAdminNotice from './OnlyAdminNotice.svelte';
 
 	interface Props {
 		/** Absent for a new user. */
 		user?: UserInfo;
+		isOnlyAdmin?: boolean;
 		/** A new user comes with a welcome code. */
 		onsaved: (welcome?: Welcome) => void;
 		onclose: () => void;
 	}
-	const { user, onsaved, onclose }: Props = $props();
+	const { user, isOnlyAdmin = false, onsaved, onclose }: Props = $props();
 	const id = $props.id();
 
 	const CHOICES: [Choice, string][] = [
@@ -79,6 +81,7 @@
 		{/if}
 		<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
 		<label class="choice"><input type="checkbox" bind:checked={isAdmin} />Administrator: sees every file and manages the cluster</label>
+		{#if user && isOnlyAdmin && !isAdmin}<OnlyAdminNotice name={user.name} />{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 	</form>
 	{#snippet actions()}
