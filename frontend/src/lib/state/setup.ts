@@ -1,9 +1,8 @@
-/** The first run. Its progress is read from the cluster, so any device can resume it. */
-import { api, type Health, type Summary, type UserInfo } from '$lib/api';
+/** The first run. Its progress is read from the cluster, so any device can resume it. Only an alert needs another test there. */
+import { api, type BackupInfo, type Summary, type UserInfo } from '$lib/api';
 import { grant, may } from '$lib/format/grants';
 import { OWNER_PAGES } from './screens';
 import { session } from './session.svelte';
-import type { Submission } from './submission.svelte';
 
 export const SETUP_STEPS = [
 	{ id: 'account', label: 'Account', title: 'Create your account' },
@@ -26,14 +25,14 @@ export function isOnlyAdmin({ name }: UserInfo, users: UserInfo[]): boolean {
 
 export const advises = ({ remedies }: Summary, action: string): boolean => remedies.some((remedy) => remedy.action === action);
 
-export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null, alertTests: Submission[] = []): Record<SetupStep, boolean> {
-	const isAlertInDoubt = alertTests.some(({ busy, error }) => busy || error !== null) || (summary !== null && advises(summary, 'check-alert'));
+export function doneSteps(users: UserInfo[], summary: Summary | null, backups: BackupInfo[], hasTestedAlert: boolean): Record<SetupStep, boolean> {
+	const advisesNone = (...actions: string[]): boolean => summary !== null && !actions.some((action) => advises(summary, action));
 	return {
 		account: users.some((user) => isAdmin(user) && user.has_password),
-		// Any number of machines will do, once the number of copies fits it.
-		machines: summary !== null && !advises(summary, 'add-machine') && !advises(summary, 'choose-redundancy'),
-		backup: !!health?.backups,
-		alert: !!health?.alerts && !isAlertInDoubt,
+		// Any number of machines will do, once the number of copies fits it. The summary judges that only while all run.
+		machines: advisesNone('start-machine', 'add-machine', 'choose-redundancy'),
+		backup: backups.some((backup) => !!backup.complete_at) && advisesNone('check-backup', 'run-backup'),
+		alert: hasTestedAlert && advisesNone('check-alert'),
 		people: users.length > 1 || users.some((user) => !isAdmin(user))
 	};
 }

@@ -4,6 +4,7 @@
 	import { SvelteMap } from 'svelte/reactivity';
 	import { api, type AlertInfo } from '$lib/api';
 	import { deliveryProblems, isEmail, schedule } from '$lib/format/alerts';
+	import { testAlert } from '$lib/state/alert-tests';
 	import { live } from '$lib/state/live.svelte';
 	import { dropQuery } from '$lib/state/query';
 	import { Remote } from '$lib/state/remote.svelte';
@@ -15,13 +16,10 @@
 	import Loaded from '../Loaded.svelte';
 	import AlertDialog from './AlertDialog.svelte';
 
-	interface Props {
-		adding: boolean;
-		/** Gets the latest test of each alert, by id. */
-		tests?: SvelteMap<string, Submission>;
-	}
-	const { adding, tests = new SvelteMap() }: Props = $props();
+	const { adding }: { adding: boolean } = $props();
 
+	/** The latest test of each alert, by id. */
+	const tests = new SvelteMap<string, Submission>();
 	const alerts = new Remote(api.alerts.list);
 	let dialog = $state.raw<{ kind: 'add' } | { kind: 'remove'; alert: AlertInfo } | null>(untrack(() => adding) ? { kind: 'add' } : null);
 
@@ -45,7 +43,7 @@
 	function test({ id }: AlertInfo): void {
 		const submission = new Submission();
 		tests.set(id, submission);
-		void submission.run(() => api.alerts.test(id));
+		void submission.run(() => testAlert(id));
 	}
 
 	async function remove(alert: AlertInfo): Promise<void> {

@@ -1,7 +1,6 @@
 <!-- The first run. Without `?step=`, it goes to the first step that is not done. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { SvelteMap } from 'svelte/reactivity';
 	import { goto } from '$app/navigation';
 	import { page } from '$app/state';
 	import { api } from '$lib/api';
@@ -15,25 +14,32 @@
 	import PeopleStep from '$lib/components/setup/PeopleStep.svelte';
 	import StepList from '$lib/components/setup/StepList.svelte';
 	import { folderHref } from '$lib/format/names';
+	import { testedAlerts } from '$lib/state/alert-tests';
 	import { live } from '$lib/state/live.svelte';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { doneSteps, SETUP_STEPS, stepHref } from '$lib/state/setup';
-	import type { Submission } from '$lib/state/submission.svelte';
+
+	const REFRESH_MS = 2_000;
 
 	const users = new Remote(api.users.list);
-	const alertTests = new SvelteMap<string, Submission>();
-	const done = $derived(doneSteps(users.value ?? [], live.summary, live.health, [...alertTests.values()]));
+	const backups = new Remote(api.backups.list);
+	const alerts = new Remote(api.alerts.list);
+	const isKnown = $derived(!!live.cluster && [backups, alerts].every(({ value, error }) => value !== null || error !== null));
+	const hasTestedAlert = $derived(!!alerts.value?.some(({ id }) => testedAlerts.has(id)));
+	const done = $derived(doneSteps(users.value ?? [], live.summary, backups.value ?? [], hasTestedAlert));
 	const open = $derived(SETUP_STEPS.filter(({ id }) => !done[id]));
 	const asked = $derived(page.url.searchParams.get('step'));
 	const index = $derived(SETUP_STEPS.findIndex(({ id }) => id === asked));
 	const step = $derived(SETUP_STEPS[index]);
 
 	onMount(() => users.start());
+	onMount(() => backups.poll(REFRESH_MS));
+	onMount(() => alerts.poll(REFRESH_MS));
 
 	$effect(() => {
-		if (asked === null && users.value && live.cluster) void goto(stepHref(open[0]?.id ?? 'end'), { replaceState: true });
+		if (asked === null && users.value && isKnown) void goto(stepHref(open[0]?.id ?? 'end'), { replaceState: true });
 	});
 </script>
 
@@ -55,15 +61,17 @@
 				{:else if step.id === 'backup'}
 					<p class="muted">A fire, a theft or a mistake can hit all your machines at once. A backup is an encrypted copy somewhere else, renewed every day.</p>
 					<BackupList adding={false} />
+					{#if backups.value?.length && !done.backup}<p class="hint">This step is done once a backup is complete. It goes on if you leave this page.</p>{/if}
 				{:else if step.id === 'alert'}
 					<p class="muted">Get a message when a machine stops, a disk fills or a backup is late. The ntfy app shows it on your phone, and needs no account.</p>
-					<Alerts adding={false} tests={alertTests} />
+					<Alerts adding={false} />
+					{#if alerts.value?.length && !done.alert}<p class="hint">This step is done once a test from this device has arrived.</p>{/if}
 				{:else}<PeopleStep users={all} onchange={() => void users.load()} />{/if}
 				<p class="row">
 					{#if previous}<a class="button bare" href={stepHref(previous.id)}>Back</a>{/if}
 					<a class="button next" class:primary={done[step.id]} href={stepHref(SETUP_STEPS[index + 1]?.id ?? 'end')}>{done[step.id] ? 'Continue' : 'Skip for now'}</a>
 				</p>
-			{:else if asked !== null && live.cluster}
+			{:else if asked !== null && isKnown}
 				<h1>{open.length === 0 ? 'The set-up is complete' : 'That is all for now'}</h1>
 				<SummaryCard />
 				{#if open.length > 0}<p class="muted">Left for later: {open.map(({ label }) => label).join(', ')}. You find the set-up on the overview.</p>{/if}
