@@ -14,7 +14,8 @@
 
 	const origin = $derived(session.deviceOrigin);
 	const dav = $derived(`${origin}/dav/`);
-	const syncCommands = $derived(`kepler login ${shellWord(session.programOrigin)}\nkepler sync --two-way --install Documents ${shellWord(`kepler:${session.startFolder}Documents`)}`);
+	const userFlag = $derived(session.user ? ` --user ${shellWord(session.user.name)}` : '');
+	const syncCommands = $derived(`kepler login ${shellWord(session.programOrigin)}${userFlag}\nkepler sync --two-way --install Documents ${shellWord(`kepler:${session.startFolder}Documents`)}`);
 </script>
 
 {#snippet heading(icon: IconName, title: string)}

@@ -17,7 +17,6 @@ describe('snippets', () => {
 	it('never hold the token', () => {
 		const code = snippets({ origin: 'http://n', members: [member('a', '10.0.0.1'), member('b', 'fd00::1')], me: 'a', token: true });
 		expect(code[0]?.code).toContain('Bearer TOKEN');
-		expect(code.find((s) => s.title === 'systemd')?.code).toContain('[fd00::1]:4001');
 	});
 
 	const settings = (members: ReturnType<typeof member>[], title: string, token = false) => {
@@ -47,12 +46,12 @@ describe('snippets', () => {
 		}
 	});
 
-	it('never forget the key of a cluster that has a token', () => {
-		for (const title of ['Another node on this machine', 'systemd']) {
-			const set = settings([member('node-a')], title, true);
-			expect(set.CLUSTER_KEY_FILE, title).toMatch(/cluster\.key$/);
-			expect(set.API_TOKEN_FILE, title).toMatch(/api\.token$/);
-		}
+	it('put an IPv6 seed in brackets', () => {
+		expect(settings([member('a', 'fd00::1')], 'systemd').SEEDS).toBe('[fd00::1]:4001');
+	});
+
+	it('leave a further node of a cluster with a token to an invitation', () => {
+		for (const title of ['Another node', 'systemd']) expect(settings([member('node-a')], title, true), title).toEqual({});
 	});
 
 	it('hand secrets to systemd as credentials, and start the node as the packaged unit does', () => {

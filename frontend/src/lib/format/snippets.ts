@@ -13,24 +13,18 @@ interface Facts {
 	members: Pick<Member, 'id' | 'addr' | 'gossip_port' | 'status'>[];
 	me: string | null;
 	token: boolean;
+	/** The reader has the API token, and not an access key or a password. */
+	isRoot?: boolean;
 }
 
 const ETC = '/etc/kepler';
 /** Stands for what only the reader knows. */
 const THIS_MACHINE = 'THIS_MACHINES_ADDRESS';
 
-export function snippets({ origin, members, token }: Facts): Snippet[] {
+export function snippets({ origin, members, token, isRoot }: Facts): Snippet[] {
 	const auth = token ? " \\\n  -H 'Authorization: Bearer TOKEN'" : '';
-	const alive = members.filter((m) => m.status === 'alive').slice(0, 2);
-	const host = (addr: string) => (addr.includes(':') ? `[${addr}]` : addr);
-	const seeds = alive.map((m) => `${host(m.addr)}:${m.gossip_port}`).join(',') || '127.0.0.1:4001';
-	const next = fresh(members.map((m) => m.id));
-	const remote = members.some((m) => m.status !== 'left' && !isLoopback(m.addr));
-	// A node is told of at the address that it is bound to: on loopback the others could not reach it.
-	const place = remote ? [`BIND_ADDR=${THIS_MACHINE}`] : ['HTTP_PORT=0', 'GOSSIP_PORT=0', 'TRANSFER_PORT=0'];
-	// Whoever has a token has a key, on loopback too.
-	const secret = remote || token;
-	const code = (...parts: string[][]) => parts.filter((p) => p.length).map((p) => p.join(' ')).join(' \\\n  ');
+	const hasKey = token && !isRoot;
+	const rootSecret = token ? 'TOKEN' : 'kepler';
 	return [
 		{
 			title: 'curl',
@@ -61,8 +55,8 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 			code: [
 				`export AWS_ENDPOINT_URL=${origin}`,
 				'export AWS_DEFAULT_REGION=us-east-1',
-				'export AWS_ACCESS_KEY_ID=root',
-				`export AWS_SECRET_ACCESS_KEY=${token ? 'TOKEN' : 'kepler'}`,
+				`export AWS_ACCESS_KEY_ID=${hasKey ? 'ID' : 'root'}`,
+				`export AWS_SECRET_ACCESS_KEY=${hasKey ? 'SECRET' : rootSecret}`,
 				'aws s3 mb s3://photos',
 				'aws s3 sync . s3://photos',
 				'restic -r s3:$AWS_ENDPOINT_URL/backups init',
@@ -71,12 +65,11 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 		},
 		{
 			title: 'A drive for programs',
-			about: 'On Linux: a folder in which programs work as on a disk. It switches to another node when this one is down.',
+			about: 'On Linux: a folder in which programs work as on a disk. It switches to another node when this one is down. End it with `umount ~/kepler`.',
 			code: [
 				`export KEPLER_URL=${origin}`,
 				...(token ? ['export KEPLER_TOKEN=TOKEN'] : []),
-				'mkdir ~/kepler && kepler mount ~/kepler',
-				'umount ~/kepler'
+				'mkdir -p ~/kepler && kepler mount ~/kepler'
 			].join('\n')
 		},
 		{
@@ -99,22 +92,42 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 				'print(call("GET", "/v1/files/notes/hello.txt"))'
 			].join('\n')
 		},
+		// The secrets of a cluster with a token come with an invitation, and are in no file that a command could name.
+		...(token ? [] : nodeSnippets(members)),
+		{
+			title: 'Live events',
+			about: 'Cluster events, as server-sent events.',
+			code: `curl -N${auth} ${origin}/v1/events`
+		}
+	];
+}
+
+function nodeSnippets(members: Facts['members']): Snippet[] {
+	const alive = members.filter((m) => m.status === 'alive').slice(0, 2);
+	const host = (addr: string) => (addr.includes(':') ? `[${addr}]` : addr);
+	const seeds = alive.map((m) => `${host(m.addr)}:${m.gossip_port}`).join(',') || '127.0.0.1:4001';
+	const next = fresh(members.map((m) => m.id));
+	const remote = members.some((m) => m.status !== 'left' && !isLoopback(m.addr));
+	// A node is told of at the address that it is bound to: on loopback the others could not reach it.
+	const place = remote ? [`BIND_ADDR=${THIS_MACHINE}`] : ['HTTP_PORT=0', 'GOSSIP_PORT=0', 'TRANSFER_PORT=0'];
+	const code = (...parts: string[][]) => parts.filter((p) => p.length).map((p) => p.join(' ')).join(' \\\n  ');
+	return [
 		{
 			title: remote ? 'Another node' : 'Another node on this machine',
 			about: remote
 				? `Put the address at which the others reach it in place of ${THIS_MACHINE}. It joins through any member, takes its share of the ring and its chunks.`
-				: `It joins through any member${secret ? '' : ', with the CLUSTER_KEY of the others if they have one'}, takes its share of the ring and its chunks.`,
+				: 'It joins through any member, with the CLUSTER_KEY of the others if they have one, takes its share of the ring and its chunks.',
 			code: code(
 				[`NODE_ID=${next}`, ...place],
 				[`SEEDS=${seeds}`],
-				secret ? [`CLUSTER_KEY_FILE=${ETC}/cluster.key`] : [],
-				secret ? [`API_TOKEN_FILE=${ETC}/api.token`] : [],
+				remote ? [`CLUSTER_KEY_FILE=${ETC}/cluster.key`] : [],
+				remote ? [`API_TOKEN_FILE=${ETC}/api.token`] : [],
 				['kepler-node']
 			)
 		},
 		{
 			title: 'systemd',
-			about: `A node that starts with its machine: /etc/systemd/system/kepler-node.service${secret ? `, with the cluster's key and its token in ${ETC}` : ''}`,
+			about: `A node that starts with its machine: /etc/systemd/system/kepler-node.service${remote ? `, with the cluster's key and its token in ${ETC}` : ''}`,
 			code: [
 				'[Unit]',
 				'Description=KeplerFS node',
@@ -132,7 +145,7 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 				`Environment=NODE_ID=${next}`,
 				`Environment=SEEDS=${seeds}`,
 				`Environment=${place.join(' ')}`,
-				...(secret
+				...(remote
 					? [
 							`LoadCredential=cluster.key:${ETC}/cluster.key`,
 							`LoadCredential=api.token:${ETC}/api.token`,
@@ -140,7 +153,7 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 							'Environment=API_TOKEN_FILE=%d/api.token'
 						]
 					: []),
-				'ExecStart=/usr/local/bin/kepler-node',
+				'ExecStart=kepler-node',
 				'TimeoutStopSec=60',
 				'Restart=on-failure',
 				'RestartSec=2',
@@ -149,11 +162,6 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 				'[Install]',
 				'WantedBy=multi-user.target'
 			].join('\n')
-		},
-		{
-			title: 'Live events',
-			about: 'Cluster events, as server-sent events.',
-			code: `curl -N${auth} ${origin}/v1/events`
 		}
 	];
 }

@@ -1,13 +1,15 @@
 <script lang="ts">
 	import ConnectDevices from '$lib/components/ConnectDevices.svelte';
 	import Copy from '$lib/components/Copy.svelte';
+	import NodeText from '$lib/components/NodeText.svelte';
 	import { hasLocalName } from '$lib/format/links';
 	import { snippets } from '$lib/format/snippets';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 
 	const origin = $derived(hasLocalName(location.origin) ? session.programOrigin : location.origin);
-	const all = $derived(snippets({ origin, members: live.members, me: live.me, token: session.signedIn }));
+	const isRoot = $derived(session.me?.id === 'root');
+	const all = $derived(snippets({ origin, members: live.members, me: live.me, token: session.signedIn, isRoot }));
 </script>
 
 <svelte:head><title>Connect · KeplerFS</title></svelte:head>
@@ -18,14 +20,16 @@
 	{#if !session.isMember}
 		<h2>For programs and scripts</h2>
 		<p class="muted intro">
-			Ready to paste. Any node of the cluster accepts these requests{session.signedIn ? '. Put your token in place of TOKEN' : ''}.
+			Ready to paste. Any node of the cluster accepts these requests.
+			{#if session.signedIn}{isRoot ? 'Put your token in place of TOKEN.' : 'Put in the ID and SECRET of an access key. TOKEN stands for both, as ID.SECRET.'}{/if}
 			{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
+			{#if session.signedIn && session.operates}For another node, <a href="/cluster?add">add a machine</a>.{/if}
 		</p>
 		<div class="list">
 			{#each all as snippet (snippet.title)}
 				<section class="card">
 					<header><h3>{snippet.title}</h3><Copy text={snippet.code} label="Copy {snippet.title}" shown="Copy" /></header>
-					<p class="hint said">{snippet.about}</p>
+					<p class="hint said"><NodeText text={snippet.about} /></p>
 					<pre>{snippet.code}</pre>
 				</section>
 			{/each}
