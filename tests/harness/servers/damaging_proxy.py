@@ -3,7 +3,8 @@
 content   flips the last bit of a file's bytes
 flaky     does that to every other answer
 cut       breaks off a file's bytes after 1.2 MiB
-manifest  flips the last bit of a manifest node
+forgetful answers 404 to the first request for a version with these faults
+manifest  flips the last bit of a manifest node, or of any chunk that is requested by its CID
 old       refuses parameters of /v1/chunks, as older nodes do
 rangeless ignores the header Range
 stall     never sends an answer of 1 MiB or more
@@ -15,6 +16,7 @@ from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 alternating = itertools.cycle([True, False])
+have_forgotten: set[str] = set()
 
 
 def is_damaged(faults, path):
@@ -26,6 +28,11 @@ def is_damaged(faults, path):
 class Proxy(BaseHTTPRequestHandler):
     def do_GET(self):
         _, faults, path = self.path.split("/", 2)
+        is_for_version = path.startswith("v1/files/") and "version=" in path
+        if "forgetful" in faults and is_for_version and faults not in have_forgotten:
+            have_forgotten.add(faults)
+            self.send_error(404)
+            return
         if "old" in faults and path.startswith("v1/chunks/") and "?" in path:
             path += "&unknown=1"
         node = HTTPConnection("127.0.0.1", 3001)

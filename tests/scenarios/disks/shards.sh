@@ -41,3 +41,18 @@ for index in 0 2; do
   eventually kepler verify --all
 done
 ok 'verify finds a wrong data or parity shard, and has it rebuilt'
+
+key=$(kepler key create --name test --read photo --json | jq --raw-output '.id + "." + .secret')
+shard=$(find kepler-data/n*/chunks -name '*.2-1.0' -print -quit)
+# A node reads its own shard first.
+[[ $shard =~ /n([1-3])/ ]]
+KEPLER_URL=http://127.0.0.1:300${BASH_REMATCH[1]}
+eventually caught_up "${BASH_REMATCH[1]}"
+cp "$shard" right
+falsify "$shard"
+KEPLER_TOKEN=$key refuses 'kepler verify' kepler get photo fetched
+[ ! -e fetched ] || fail 'a damaged file got its name'
+kepler get photo fetched --quiet
+cmp photo fetched
+eventually cmp "$shard" right
+ok 'a download has a wrong shard rebuilt, or names the command that does'
