@@ -359,7 +359,27 @@ test('text from other systems is shown and saved in its own encoding', async () 
 
 test('system files are hidden until asked for, and a selection leaves them alone', async () => {
 	for (const name of ['._lake.jpg', '.DS_Store', 'lake.jpg']) await node.put(`mac/${name}`, 'x');
-	const page = await visit('/files/mac');
+	const body = JSON.stringify({ name: 'mac', kind: 'link', grants: [{ right: 'read', on: 'mac/' }] });
+	const { id, secret } = await (await node.fetch('/v1/keys', { method: 'POST', body })).json();
+	const page = await visit('/files/?recent');
+	const hidesThem = async (screen) => {
+		await row(page, 'mac/lake.jpg').waitFor();
+		await page.getByLabel(/Show \d system file/).waitFor();
+		assert.equal(await page.locator('[data-row^="mac/"]').count(), 1);
+		await inspectIfFull(page, `system-files-${screen}`);
+	};
+	await hidesThem('recent');
+	await page.goto(`${node.url}/share#${id}.${secret}`);
+	await page.getByRole('button', { name: 'Grid' }).click();
+	await hidesThem('link');
+	await page.goto(`${node.url}/files/`);
+	await act(page, 'mac/', 'Delete');
+	await page.getByText('That includes 2 hidden system files').waitFor();
+	await inspectIfFull(page, 'system-files-delete');
+	await page.getByRole('button', { name: 'Cancel' }).click();
+	await page.getByRole('searchbox').fill('lake');
+	await hidesThem('search');
+	await page.goto(`${node.url}/files/mac`);
 	await row(page, 'mac/lake.jpg').waitFor();
 	assert.equal(await page.locator('[data-row]').count(), 1);
 	await inspect(page, 'system-files');
