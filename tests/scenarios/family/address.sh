@@ -175,6 +175,7 @@ install_router 10.0.0
 at 1 start --user >/dev/null 3>&-
 eventually doctor_names_the_move 192.168.178.1
 ! grep forget doctor || fail "doctor advises forgetting machines that have only moved"
+grep -qF 'kepler init --user --set MDNS=on' doctor || fail "the fix does not fit a user's own node"
 for number in 2 3; do at "$number" start --user >/dev/null 3>&-; done
 survives restart-behind-new-router 1 "$(scaled yes no)"
 eventually is_settled
