@@ -88,6 +88,8 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 
 test('bringing back says at once that it works, and when it is done', async () => {
 	await node.put('slow/large.bin', randomBytes(1000));
+	const stat = async () => (await (await fetch(`${node.url}/v1/stat/slow/large.bin`)).json()).versions[0];
+	const { created_at } = await stat();
 	const page = await open(browser, `${node.url}/files/slow`);
 	// As long as it takes for a large file.
 	let answer;
@@ -102,6 +104,7 @@ test('bringing back says at once that it works, and when it is done', async () =
 	await eventually('the request is held', () => answer);
 	answer();
 	await page.getByText('large.bin is back').waitFor();
+	assert.equal((await stat()).attributes?.mtime, created_at);
 	assert.equal(await page.getByText('Restoring').count(), 0);
 	await close(page);
 });
