@@ -236,8 +236,8 @@ test("a new cluster gets a lost one's files and people back from its disk", asyn
 	await follow(page, 'restore your backup');
 	await page.getByRole('radio', { name: /^A disk/ }).check();
 	await fill(page, { 'Folder on the disk': usb, 'Password of the backup': PASSWORD });
-	const command = await page.locator('pre').textContent();
-	await nas.run(...command.replace(/^sudo kepler /, '').split(' '), '--user');
+	const command = await page.locator('pre', { hasText: /^kepler init --user/ }).textContent();
+	await nas.run(...command.replace(/^kepler /, '').split(' '));
 	await press(page, 'Open the backup');
 	await page.getByRole('radio', { name: /^Everything/ }).check();
 	await press(page, 'Preview the restore');

@@ -2,11 +2,10 @@
 <script lang="ts">
 	import { api, type BackupSnapshots, type BackupSource } from '$lib/api';
 	import { emptyTarget, toTarget } from '$lib/format/backups';
-	import { shellWord } from '$lib/format/names';
 	import { live } from '$lib/state/live.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
-	import Secret from '../Secret.svelte';
+	import SettingChange from '../SettingChange.svelte';
 	import TextField from '../TextField.svelte';
 	import OtherMachineNotice from './OtherMachineNotice.svelte';
 	import RestoreForm from './RestoreForm.svelte';
@@ -36,9 +35,8 @@
 				<OtherMachineNotice machine={place.machine} />
 			{:else}
 				{#if place.kind === 'disk' && place.folder.trim()}
-					<Secret label="On a new machine, allow the folder first" text="sudo kepler init --set BACKUP_DIRS={shellWord(place.folder.trim())}" />
-					<p class="hint">If the machine has other backup folders, list them too, with commas.</p>
-					<p class="hint">For a container, mount the folder as a volume and set the variable <code>BACKUP_DIRS</code> instead.</p>
+					<p>On a new machine, allow the folder first. If it has other backup folders, list them too, with commas.</p>
+					<SettingChange machine={place.machine} name="BACKUP_DIRS" value={place.folder.trim()} addsFolder />
 				{/if}
 				<TextField label="Password of the backup" required hint="With its dashes." bind:value={password} />
 				<ErrorNotice text={submission.error} />
