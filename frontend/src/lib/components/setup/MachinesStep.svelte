@@ -39,6 +39,7 @@
 		</p>
 	</div>
 </section>
+{#if live.summary && advises(live.summary, 'start-machine')}<p class="hint">This step stays open while a machine is off.</p>{/if}
 
 {#if isInviting}<InviteDialog onclose={() => (isInviting = false)} />{/if}
 {#if goal}<RedundancyDialog {goal} onclose={() => (goal = null)} />{/if}
