@@ -26,6 +26,7 @@
 
 	const listing = new Remote((signal) => readPage(signal));
 	let parents: HTMLElement | undefined = $state();
+	let list: HTMLElement | undefined = $state();
 
 	/** Reads the first page, or appends the next one to `earlier`. */
 	async function readPage(signal: AbortSignal, earlier?: BackupFolder): Promise<BackupFolder> {
@@ -40,6 +41,12 @@
 		// The button that had the focus is about to disappear.
 		parents?.focus();
 		void listing.load();
+	}
+
+	function showMore(earlier: BackupFolder): void {
+		// From there, Tab leads to the first new entry.
+		list?.querySelector<HTMLElement>('li:last-child button')?.focus();
+		void listing.load((signal) => readPage(signal, earlier));
 	}
 
 	onMount(() => listing.start());
@@ -61,7 +68,7 @@
 				{:else if page.entries.length === 0}
 					<p class="empty">This snapshot has nothing here.</p>
 				{/if}
-				<ul>
+				<ul bind:this={list}>
 					{#each page.entries.filter(({ name }) => settings.shows(name, folder)) as { name, size } (name)}
 						{@const label = shortName(name)}
 						<li class="row">
@@ -72,7 +79,7 @@
 						</li>
 					{/each}
 				</ul>
-				{#if page.next}<button class="button" disabled={listing.loading} onclick={() => listing.load((signal) => readPage(signal, page))}>Show more</button>{/if}
+				{#if page.next}<button class="button" disabled={listing.loading} onclick={() => showMore(page)}>Show more</button>{/if}
 				<SystemFilesSwitch count={page.entries.filter(({ name }) => isSystemFile(name, folder)).length} />
 			{/snippet}
 		</Loaded>
