@@ -57,6 +57,10 @@ limited through forgetful+4 kepler get -r shared looked-up --quiet
 agree files looked-up
 ok 'a version that the node has forgotten is fetched by CID, or looked up again'
 
+limited through short kepler get shared/film - --bwlimit 1G | cmp files/film
+refuses 'no response' through short+rangeless kepler get shared/film stuck
+ok 'a leaf that breaks off is continued for as long as it advances'
+
 # The pipe holds the download back, and under a limit each leaf is a request of its own.
 kepler put files/film shared/replaced --quiet
 kepler get shared/replaced - --bwlimit 1G | {

@@ -7,6 +7,7 @@ forgetful answers 404 to the first request for a version with these faults
 manifest  flips the last bit of a manifest node, or of any chunk that is requested by its CID
 old       refuses parameters of /v1/chunks, as older nodes do
 rangeless ignores the header Range
+short     breaks off a file's bytes after 600 KiB
 stall     never sends an answer of 1 MiB or more
 """
 
@@ -51,6 +52,8 @@ class Proxy(BaseHTTPRequestHandler):
             if name.lower() != "transfer-encoding":
                 self.send_header(name, value)
         self.end_headers()
+        if "short" in faults:
+            del body[600 << 10 :]
         self.wfile.write(body[:1_258_291] if "cut" in faults else body)
 
     def do_HEAD(self):

@@ -48,10 +48,11 @@ impl<'a> Ranges<'a> {
     async fn read_from(
         &self,
         open: &mut Option<Body<'a>>,
-        range: Range<u64>,
+        mut range: Range<u64>,
         mut run_end: u64,
     ) -> Result<Bytes> {
         let mut failover = self.client.failover();
+        let mut bytes = BytesMut::with_capacity(usize::try_from(range.end - range.start)?);
         loop {
             let is_run = run_end > range.end;
             let reused = open.take().filter(|body| body.covers(&range));
@@ -67,17 +68,23 @@ impl<'a> Ranges<'a> {
                     body => body?,
                 },
             };
-            let error = match body.read(&range).await {
-                Ok(bytes) => {
+            let error = match body.read(&range, &mut bytes).await {
+                Ok(()) => {
                     *open = (!body.left.is_empty()).then_some(body);
-                    return Ok(bytes);
+                    return Ok(bytes.freeze());
                 }
                 Err(error) => error,
             };
             let Some(failure @ Failure::Unreachable { .. }) = error.failure() else { return Err(error) };
             self.client.nodes.pass_over(body.node);
+            // Progress costs no retry, because a healthy node closes a response whose reader has paused.
+            let has_advanced = body.left.start > range.start;
+            range.start = range.start.max(body.left.start);
+            if range.is_empty() {
+                return Ok(bytes.freeze());
+            }
             // A node also ends a response when it gets to a lost chunk. Asked for that chunk alone, it says so.
-            if is_alone && !failover.next(failure).await {
+            if is_alone && !has_advanced && !failover.next(failure).await {
                 return Err(error);
             }
             run_end = range.end;
@@ -132,12 +139,12 @@ impl Body<'_> {
         self.left.start <= range.start && range.end <= self.left.end
     }
 
-    async fn read(&mut self, range: &Range<u64>) -> Result<Bytes> {
+    /// Appends `range` to `bytes`, which keeps what has arrived before a failure.
+    async fn read(&mut self, range: &Range<u64>, bytes: &mut BytesMut) -> Result<()> {
         ensure!(self.covers(range), untrusted("it has another range than was requested"));
         while self.left.start < range.start {
             self.take_up_to(range.start).await?;
         }
-        let mut bytes = BytesMut::with_capacity(usize::try_from(range.end - range.start)?);
         while self.left.start < range.end {
             bytes.extend_from_slice(&self.take_up_to(range.end).await?);
         }
@@ -146,7 +153,7 @@ impl Body<'_> {
             let surplus = self.client.piece(&mut self.response).await?.unwrap_or_default();
             ensure!(self.unread.is_empty() && surplus.is_empty(), untrusted("it is longer than the file"));
         }
-        Ok(bytes.freeze())
+        Ok(())
     }
 
     /// The next bytes that arrive, but none from the offset `end` on.
