@@ -30,7 +30,7 @@ mod watchdog;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::endpoint::GetMe;
@@ -83,6 +83,8 @@ pub struct Client {
     uses_saved_login: bool,
     /// See [`Client::with_watchdog`].
     has_watchdog: bool,
+    /// When a node last answered without a majority.
+    last_local_answer: Arc<Mutex<Option<Instant>>>,
     /// See [`Client::limited`].
     pub limiter: Option<Arc<Limiter>>,
     /// Whether an upload was refused for room, and no large one has succeeded since.
@@ -141,6 +143,7 @@ impl Client {
             unused_login: None,
             uses_saved_login: false,
             has_watchdog: false,
+            last_local_answer: Arc::default(),
             limiter: None,
             lacked_room: Arc::default(),
             as_of: None,
@@ -201,9 +204,23 @@ impl Client {
 
     /// Warns once, if a response says that no majority has confirmed it.
     pub fn warn_if_outdated(&self, headers: &reqwest::header::HeaderMap) {
-        if headers.get("kepler-consistency").is_some_and(|word| word == "local") {
+        self.note_consistency(headers);
+        if is_local_answer(headers) {
             self.outdated_notice.call_once(|| (self.listener)(&Notice::Outdated));
         }
+    }
+
+    /// Records an answer for [`Client::lacks_majority`].
+    pub fn note_consistency(&self, headers: &reqwest::header::HeaderMap) {
+        if is_local_answer(headers) {
+            *self.last_local_answer.lock() = Some(Instant::now());
+        }
+    }
+
+    /// Whether a node has recently answered without a majority. It then waits for one in each read of a name.
+    pub fn lacks_majority(&self) -> bool {
+        const RECENT: Duration = Duration::from_secs(60);
+        self.last_local_answer.lock().is_some_and(|answered| answered.elapsed() < RECENT)
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.
@@ -215,4 +232,8 @@ impl Client {
     pub async fn admit(&self, bytes: Option<u64>) -> Option<tokio::sync::SemaphorePermit<'_>> {
         Some(self.limiter.as_ref()?.admit(bytes).await)
     }
+}
+
+fn is_local_answer(headers: &reqwest::header::HeaderMap) -> bool {
+    headers.get("kepler-consistency").is_some_and(|word| word == "local")
 }

@@ -61,6 +61,10 @@ limited through short kepler get shared/film - --bwlimit 1G | cmp files/film
 refuses 'no response' through short+rangeless kepler get shared/film stuck
 ok 'a leaf that breaks off is continued for as long as it advances'
 
+requests chunks 10 through minority kepler cat shared/film | cmp files/film
+limited through minority kepler cat shared/film | cmp files/film
+ok 'without a majority, the leaves are requested by CID if the key may'
+
 # The pipe holds the download back, and under a limit each leaf is a request of its own.
 kepler put files/film shared/replaced --quiet
 kepler get shared/replaced - --bwlimit 1G | {

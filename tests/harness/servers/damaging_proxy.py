@@ -5,6 +5,7 @@ flaky     does that to every other answer
 cut       breaks off a file's bytes after 1.2 MiB
 forgetful answers 404 to the first request for a version with these faults
 manifest  flips the last bit of a manifest node, or of any chunk that is requested by its CID
+minority  says that no majority has answered
 old       refuses parameters of /v1/chunks, as older nodes do
 rangeless ignores the header Range
 short     breaks off a file's bytes after 600 KiB
@@ -49,7 +50,9 @@ class Proxy(BaseHTTPRequestHandler):
             body[-1] ^= 1
         self.send_response_only(answer.status)
         for name, value in answer.getheaders():
-            if name.lower() != "transfer-encoding":
+            if "minority" in faults and name.lower() == "kepler-consistency":
+                self.send_header(name, "local")
+            elif name.lower() != "transfer-encoding":
                 self.send_header(name, value)
         self.end_headers()
         if "short" in faults:

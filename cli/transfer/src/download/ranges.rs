@@ -99,6 +99,7 @@ impl<'a> Ranges<'a> {
             call = call.header("Range", format!("bytes={}-{}", range.start, range.end - 1));
         }
         let response = call.response().await.map_err(|error| ReplacedVersionError::explain(file, error))?;
+        client.note_consistency(response.headers());
         let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
         let root: Option<ChunkId> = header("kepler-cid").and_then(|cid| cid.parse().ok());
         ensure!(root == Some(file.root), ReplacedVersionError(file.name.clone()));

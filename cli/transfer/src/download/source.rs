@@ -2,7 +2,8 @@
 //!
 //! The leaves of a large file are requested by its name, with `Range`, because a node then checks only their CRCs. If that
 //! fails, the leaf is requested by its CID: the node then hashes it, and replaces a wrong piece. Small files and manifest nodes
-//! are requested by CID at once, which saves the node a quorum read of the name.
+//! are requested by CID at once, which saves the node a quorum read of the name. So is every file while the node lacks a
+//! majority.
 //!
 //! A key that may not read the whole store always asks by name, for manifest nodes with the parameter `file`.
 
@@ -68,11 +69,13 @@ pub struct Source<'a> {
     /// The root of the manifest, which every walk begins with.
     root: Arc<OnceLock<Chunk>>,
     has_seen_damage: Arc<AtomicBool>,
+    prefers_cid: bool,
 }
 
 impl<'a> Source<'a> {
     /// A source that finds out by itself what the key may request.
     pub fn new(client: &'a Client, file: &'a Remote) -> Self {
+        let prefers_cid = file.size <= SMALL_FILE_BYTES || client.lacks_majority();
         Self {
             client,
             file,
@@ -80,6 +83,7 @@ impl<'a> Source<'a> {
             ranges: Arc::new(Ranges::new(client, file)),
             root: Arc::default(),
             has_seen_damage: Arc::default(),
+            prefers_cid,
         }
     }
 
@@ -157,7 +161,7 @@ impl<'a> Source<'a> {
     }
 
     async fn fetch_leaf(&self, leaf: &Leaf, run_end: u64) -> Result<Chunk> {
-        if self.file.size <= SMALL_FILE_BYTES
+        if self.prefers_cid
             && let Some(chunk) = self.by_cid(leaf.id).await?
         {
             return Ok(chunk);
