@@ -12,33 +12,40 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use bytes::Bytes;
+use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::bandwidth::Limiter;
 use kepler_requests::{Client, SILENCE};
 use parking_lot::Mutex;
 use reqwest::Body;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::AsyncRead;
 use tokio::task::spawn_blocking;
-use tokio_util::io::{ReaderStream, StreamReader};
+use tokio_util::io::ReaderStream;
 
 use super::snapshot::Snapshot;
 
-/// Bytes read from a file or a pipe at a time.
+/// Bytes sent at a time.
 const PIECE: usize = 256 << 10;
 
-/// Reads `length` bytes of `source`, or all that it has, at the pace of `limiter`.
+/// Bytes read from a file at a time. Each read is handed to another thread.
+const BLOCK: usize = 1 << 20;
+
+/// The bytes of an upload, in buffers that are sent without a copy.
+pub type Blocks = BoxStream<'static, io::Result<Bytes>>;
+
+/// Sends `source`, which has `length` bytes unless it has shrunk, at the pace of `limiter`.
 ///
 /// The end is held back until `snapshot` is verified: a node publishes nothing of an incomplete request.
 pub fn pieces(
-    source: impl AsyncRead + Send + 'static,
+    source: Blocks,
     length: Option<u64>,
     snapshot: Option<Snapshot>,
     limiter: Option<Arc<Limiter>>,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
     let size = limiter.as_ref().map_or(PIECE, |limiter| limiter.piece().min(PIECE));
-    let reader = Box::pin(ReaderStream::with_capacity(source.take(length.unwrap_or(u64::MAX)), size));
-    futures::stream::try_unfold(
+    let reader = source.map_ok(move |block| split(block, size)).try_flatten();
+    stream::try_unfold(
         (reader, 0, snapshot, limiter),
         move |(mut reader, read, mut snapshot, limiter)| async move {
             let piece = reader.try_next().await?;
@@ -62,16 +69,31 @@ pub fn pieces(
     )
 }
 
+fn split(block: Bytes, size: usize) -> Blocks {
+    let starts = (0..block.len()).step_by(size);
+    stream::iter(starts.map(move |start| Ok(block.slice(start..block.len().min(start + size))))).boxed()
+}
+
+pub fn in_memory(bytes: impl Into<Bytes>) -> Blocks {
+    stream::iter([Ok(bytes.into())]).boxed()
+}
+
+/// Reads a source of unknown length to its end.
+pub fn read_pipe(pipe: impl AsyncRead + Send + 'static) -> Blocks {
+    ReaderStream::with_capacity(pipe, PIECE).boxed()
+}
+
 /// Reads ranges of a file, one after another.
-pub fn read_ranges(file: File, ranges: Vec<Range<u64>>) -> impl AsyncRead + Send + 'static {
+pub fn read_ranges(file: File, ranges: Vec<Range<u64>>) -> Blocks {
     let file = Arc::new(file);
-    let pieces = ranges.into_iter().flat_map(|Range { start, end }| {
-        (start..end).step_by(PIECE).map(move |start| start..end.min(start + PIECE as u64))
+    let blocks = ranges.into_iter().flat_map(|Range { start, end }| {
+        (start..end).step_by(BLOCK).map(move |start| start..end.min(start + BLOCK as u64))
     });
-    StreamReader::new(futures::stream::iter(pieces).then(move |piece| {
+    let reads = stream::iter(blocks).then(move |block| {
         let file = Arc::clone(&file);
-        async move { spawn_blocking(move || read_range(&file, piece)).await? }
-    }))
+        async move { spawn_blocking(move || read_range(&file, block)).await? }
+    });
+    reads.boxed()
 }
 
 /// Returns fewer bytes if the file ends early.
@@ -116,7 +138,7 @@ impl UploadProgress {
         let sending = Self { state: Arc::clone(&state), bar: bar.clone() };
         let bar = bar.clone();
         let mut pieces = Box::pin(pieces);
-        let stream = futures::stream::poll_fn(move |context| {
+        let stream = stream::poll_fn(move |context| {
             let polled = pieces.as_mut().poll_next(context);
             let mut state = state.lock();
             if state.is_cancelled {
@@ -196,7 +218,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_shrinks_is_told_from_a_node_that_fails() {
         let (upload, body) =
-            UploadProgress::new(pieces(&b"short"[..], Some(10), None, None), &ProgressBar::hidden());
+            UploadProgress::new(pieces(in_memory("short"), Some(10), None, None), &ProgressBar::hidden());
         // Nobody listens there: the request fails as soon as it is sent, or when the body does.
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -209,7 +231,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_asks_for_nothing_is_given_up() {
         let (upload, _body) =
-            UploadProgress::new(pieces(&b"bytes"[..], None, None, None), &ProgressBar::hidden());
+            UploadProgress::new(pieces(in_memory("bytes"), None, None, None), &ProgressBar::hidden());
         let stalled = upload.stalled(Duration::from_millis(20));
         tokio::time::timeout(Duration::from_secs(10), stalled).await.expect("it ends");
         assert!(upload.broken().is_none());
@@ -217,7 +239,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_pipe_that_pauses_is_waited_for() {
-        let (upload, _body) = UploadProgress::new(pieces(&b""[..], None, None, None), &ProgressBar::hidden());
+        let (upload, _body) =
+            UploadProgress::new(pieces(in_memory(""), None, None, None), &ProgressBar::hidden());
         upload.state.lock().waiting = WaitReason::Source;
         let stalled = upload.stalled(Duration::from_millis(5));
         assert!(tokio::time::timeout(Duration::from_millis(100), stalled).await.is_err());

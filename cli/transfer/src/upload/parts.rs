@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Cursor, Read as _, Seek as _, SeekFrom};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
-use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
@@ -22,10 +21,10 @@ use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt}
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Effect, ErrorExt as _, SILENCE};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
-use super::body::{UploadProgress, pieces, read_ranges};
+use super::body::{Blocks, UploadProgress, in_memory, pieces, read_ranges};
 use super::snapshot::{ChangedFileError, Snapshot};
 use super::{Request, Source};
 use crate::compare::root_of;
@@ -128,10 +127,10 @@ impl Part<'_> {
         }
     }
 
-    fn open(&self) -> io::Result<Pin<Box<dyn AsyncRead + Send>>> {
+    fn open(&self) -> io::Result<Blocks> {
         Ok(match self {
-            Self::File(path, range) => Box::pin(read_ranges(File::open(path)?, vec![range.clone()])),
-            Self::Bytes(bytes) => Box::pin(Cursor::new(bytes.clone())),
+            Self::File(path, range) => read_ranges(File::open(path)?, vec![range.clone()]),
+            Self::Bytes(bytes) => in_memory(bytes.clone()),
         })
     }
 }

@@ -1,14 +1,12 @@
 //! One attempt at an upload.
 
 use std::fs::File;
-use std::io::Cursor;
 use std::ops::Range;
-use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail};
-use futures::FutureExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
 use kepler_protocol::api::endpoint::{PatchFile, PutFile};
@@ -16,9 +14,8 @@ use kepler_protocol::attributes::Attributes;
 use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::body::{UploadProgress, pieces, read_ranges};
+use super::body::{Blocks, UploadProgress, in_memory, pieces, read_pipe, read_ranges};
 use super::snapshot::Snapshot;
 use super::{LARGE, Source, Upload, parts};
 
@@ -129,7 +126,7 @@ impl Request<'_> {
             snapshot.verify().await?;
         }
         let _admitted = client.admit(length).await;
-        let pieces = pieces(self.open().await?, length, snapshot.cloned(), client.limiter.clone());
+        let pieces = pieces(self.open(length).await?, length, snapshot.cloned(), client.limiter.clone());
         let follows_refusal = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
         let is_held_back = follows_refusal || upload.lacks_room;
         let pieces = async move {
@@ -217,18 +214,26 @@ impl Request<'_> {
         })
     }
 
-    async fn open(self) -> Result<Pin<Box<dyn AsyncRead + Send>>> {
+    async fn open(self, length: Option<u64>) -> Result<Blocks> {
         let source = &self.upload.source;
         let opening = || format!("open {source}");
         Ok(match (source, self.change) {
             (Source::File(path), Change::Ranges { ranges, .. }) => {
-                Box::pin(read_ranges(File::open(path).with_context(opening)?, ranges.clone()))
+                read_ranges(File::open(path).with_context(opening)?, ranges.clone())
             }
             (_, Change::Ranges { .. }) => bail!("only a file can be sent in ranges"),
-            (Source::File(path), _) => Box::pin(tokio::fs::File::open(path).await.with_context(opening)?),
-            (Source::Bytes(bytes), _) => Box::pin(Cursor::new(bytes.clone())),
-            (Source::Stdin, _) => Box::pin(tokio::io::stdin()),
-            (Source::Piped(first), _) => Box::pin(Cursor::new(first.clone()).chain(tokio::io::stdin())),
+            (Source::File(path), _) => {
+                let file = tokio::fs::File::open(path).await.with_context(opening)?;
+                match length.map(|length| 0..length) {
+                    Some(whole) => read_ranges(file.into_std().await, vec![whole]),
+                    None => read_pipe(file),
+                }
+            }
+            (Source::Bytes(bytes), _) => in_memory(bytes.clone()),
+            (Source::Stdin, _) => read_pipe(tokio::io::stdin()),
+            (Source::Piped(first), _) => {
+                in_memory(first.clone()).chain(read_pipe(tokio::io::stdin())).boxed()
+            }
         })
     }
 }

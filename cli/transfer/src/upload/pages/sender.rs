@@ -1,6 +1,5 @@
 //! Sends queued files in pages. A page takes the files that are waiting, and never waits for more.
 
-use std::io::Cursor;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -13,7 +12,7 @@ use kepler_protocol::api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FIL
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::upload::body::{UploadProgress, pieces};
+use crate::upload::body::{UploadProgress, in_memory, pieces};
 
 pub const PAGES_AT_ONCE: usize = 4;
 
@@ -150,7 +149,7 @@ async fn post(
 ) -> Result<Vec<FileOutcome>> {
     let length = page.len() as u64;
     let (sending, body) =
-        UploadProgress::new(pieces(Cursor::new(page), Some(length), None, None), &ProgressBar::hidden());
+        UploadProgress::new(pieces(in_memory(page), Some(length), None, None), &ProgressBar::hidden());
     let call = client.call_streaming(PutPage { durability }, body).header("Content-Length", length);
     let outcomes = sending.watch(client, call.send()).await?.files;
     ensure!(outcomes.len() == count, "it reported {} of {count} files", outcomes.len());
