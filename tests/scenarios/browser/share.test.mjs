@@ -42,6 +42,15 @@ async function visit(address, options = {}) {
 	const page = await open(browser, 'about:blank', { allow: [ALLOW.token], ...options });
 	page.asked = [];
 	page.on('request', (request) => page.asked.push({ url: new URL(request.url()), key: request.headers().authorization }));
+	// A value that is stored only for a while stays if the page is closed meanwhile.
+	await page.addInitScript(() => {
+		const setItem = Storage.prototype.setItem;
+		window.everStored = [];
+		Storage.prototype.setItem = function (...entry) {
+			window.everStored.push(entry);
+			setItem.apply(this, entry);
+		};
+	});
 	await page.goto(address);
 	return page;
 }
@@ -56,7 +65,7 @@ async function isDiscreet(page, address) {
 		assert.match(url.pathname, /^\/v1\/(me|files|links|uploads|thumbnails)\b/);
 	}
 	for (const { url } of page.asked) assert.ok(!(url.origin + url.pathname + url.search).includes(key), 'the key is in an address that is sent');
-	const kept = await page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }, document.cookie]));
+	const kept = await page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }, window.everStored, document.cookie]));
 	assert.ok(!kept.includes(key.slice(0, 20)), kept);
 	assert.equal(await page.getByRole('navigation', { name: 'Screens' }).count(), 0);
 }

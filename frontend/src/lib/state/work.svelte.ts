@@ -16,13 +16,15 @@ export interface Job {
 
 interface JobNote extends Job {
 	id: number;
-	caller: string;
+	/** A checksum, because a visitor's id is part of their link, which must not stay in the browser. */
+	caller: number;
 }
 
 export const MAX_NOTES = 20;
 /** How long other tabs have to claim their jobs. */
 const CLAIM_MS = 1_500;
 
+const checksum = (text: string): number => new TextEncoder().encode(text).reduce((sum, byte) => (sum * 257 + byte) >>> 0, 0);
 const loadNotes = (): JobNote[] => load('local', 'jobs', (value) => (Array.isArray(value) ? value.filter((note) => typeof note?.title === 'string') : null)) ?? [];
 const saveNotes = (notes: JobNote[]): void => save('local', 'jobs', notes.length > 0 ? notes.slice(-MAX_NOTES) : null);
 const removeNote = (id: number): void => saveNotes(loadNotes().filter((note) => note.id !== id));
@@ -31,7 +33,7 @@ export class WorkTracker {
 	/** The jobs that an earlier page of this caller did not finish. */
 	interrupted = $state.raw<JobNote[]>([]);
 	#running = $state.raw<{ id: number; job: Job | null }[]>([]);
-	#caller: string | null = null;
+	#caller: number | null = null;
 
 	get isRunning(): boolean {
 		return this.#running.length > 0;
@@ -64,7 +66,8 @@ export class WorkTracker {
 	}
 
 	/** Looks for a caller's interrupted jobs, and notes new ones, until the returned function is called. */
-	start(caller: string): () => void {
+	start(callerId: string): () => void {
+		const caller = checksum(callerId);
 		this.#caller = caller;
 		let unclaimed = loadNotes().map(({ id }) => id);
 		const runningIds = (): number[] => this.#running.map(({ id }) => id);
