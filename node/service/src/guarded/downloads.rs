@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures::{FutureExt as _, TryStreamExt as _};
 use kepler_types::access::KeyId;
 use parking_lot::Mutex;
+use tracing::warn;
 
 use super::GuardedServices;
 use crate::people::keys::Keys;
@@ -58,8 +59,10 @@ impl RevocationWatch {
 
     /// Fails with the id of a revoked key. One that cannot be looked up now was valid at the start.
     async fn check(self: Arc<Self>) -> Result<(), KeyId> {
-        if self.keys.is_chain_revoked(&self.id).await.unwrap_or(false) {
-            return Err(self.id.clone());
+        match self.keys.is_chain_revoked(&self.id).await {
+            Ok(true) => return Err(self.id.clone()),
+            Ok(false) => {}
+            Err(error) => warn!(key = %self.id, %error, "cannot check the key of a running download"),
         }
         *self.valid_at.lock() = Instant::now();
         Ok(())
