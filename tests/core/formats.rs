@@ -136,7 +136,7 @@ async fn a_cluster_of_0_2_0_is_upgraded_under_load() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the latest release"]
 async fn a_cluster_of_the_latest_release_is_upgraded_under_load() -> Result<()> {
-    upgrade_under_load(program_of("c071d4f3", "KEPLER_LATEST_RELEASE")?).await
+    upgrade_under_load(program_of("b94c1461", "KEPLER_LATEST_RELEASE")?).await
 }
 
 async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
