@@ -178,7 +178,7 @@ async fn a_chunk_disk_alone_has_names_and_small_files_and_its_old_copy_revives_n
 fn the_data_directories_of_earlier_releases_are_exported_with_their_conflicts() -> Result<()> {
     let operator = Operator { folder: tempfile::tempdir()?, url: String::new() };
     let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors");
-    for number in 1..=6 {
+    for number in 1..=7 {
         let archive = vectors.join(format!("data-{number}.tar.gz"));
         let unpack =
             format!("rm -rf data out; mkdir data; tar --no-same-owner -xzf '{}' -C data", archive.display());
