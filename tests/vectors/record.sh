@@ -254,15 +254,49 @@ bucket_setting() {
     BODY_FILE=bucket-settings/$1 s3 GET "site?$1="
 }
 
+# post PATH TOKEN sends standard input to /v1/PATH.
+post() { curl -fsS --oauth2-bearer "$2" --json @- "$KEPLER_URL/v1/$1"; }
+
+# enrol USER turns their second factor on, and uses the first recovery code.
+enrol() {
+    local token
+    token=$(jq -r .token "devices/$1/.config/kepler/login.json")
+    post second-factor/seed "$token" </dev/null | jq -r .secret >"$1.seed"
+    oathtool --totp --base32 "$(<"$1.seed")" |
+        jq -R --arg password "password of $1" --arg secret "$(<"$1.seed")" '{$password, $secret, otp: .}' |
+        post second-factor/enable "$token" | jq -r '.codes[]' >"$1.recovery"
+    printf '%s\n' "password of $1" "$(head -n 1 "$1.recovery")" | on_device "$1" login "$KEPLER_URL" --user "$1"
+}
+
+# Resets the keys, which ends a key, pauses a backup, and has to keep the password of a mail account.
+reset_keys() {
+    kepler key create --name stolen --read / --json | jq -r '.id + "." + .secret' >stolen.key
+    kepler alert add --email anna@home.test --server 127.0.0.1 --password-file <(echo mail-password) --after 2h
+    cp -r "$vectors/empty-repository" usb/paused
+    kepler backup add paused "node-a:$PWD/usb/paused" --password-file password >/dev/null
+    kepler backup run paused --wait
+    kepler key reset --yes
+}
+
 record_family() {
     mkdir -p usb files/empty bucket-settings
-    start_with_secrets HTTP_BIND_ADDR=0.0.0.0 BACKUP_DIRS="$PWD/usb"
+    # A node that is bound to loopback has no local name.
+    start_with_secrets HTTP_BIND_ADDR=0.0.0.0 BACKUP_DIRS="$PWD/usb" MDNS=on BIND_ADDR=0.0.0.0 ADVERTISE_ADDR=127.0.0.1
+    echo 'correct horse' >password
+    reset_keys
     add_user anna --admin
+    enrol anna
     add_user ben --quota 1MB --write Family --read Films --no-links
     add_user removed --write Family
     kepler user remove removed
     kepler user add cleo --read Family --json >welcome.json
     kepler key create --name television --read Films/ --json | jq -r '.id + "." + .secret' >television.key
+    post 'keys?home_only=1' "$KEPLER_TOKEN" <<<'{"grants": [{"right": "read", "on": "Films/"}]}' |
+        jq -r '.id + "." + .secret' >home-only.key
+
+    # In the tests, nothing answers at the address that this login was given.
+    nft 'table ip former { chain out { type nat hook output priority -100; tcp dport 9709 redirect to 9701; }; }'
+    on_device roaming login http://127.0.0.1:9709 --user ben <<<'password of ben'
 
     content small 100 >files/über
     content 'two chunks' 1048676 >'files/two chunks'
@@ -286,6 +320,9 @@ record_family() {
 
     put anna/draft 100
     kepler share anna/draft --for 7d >ended.url
+    curl -fsS --oauth2-bearer "$KEPLER_TOKEN" -o /dev/null -w '%header{last-modified}' "$KEPLER_URL/dav/anna/draft" >uploaded-at
+    # That date has whole seconds, and must differ from the time of the move.
+    sleep 1
     kepler mv anna/draft anna/final
     # The sweep that revokes the link runs after a start.
     stop a
@@ -298,7 +335,6 @@ record_family() {
     eventually curl -s http://127.0.0.1:8245/
     kepler https follow - --nodes node-a <<<'http://anna:dns-password@127.0.0.1:8245/{node}'
     kepler alert add http://127.0.0.1:8000/ntfy/recorded --after 2h
-    echo 'correct horse' >password
     kepler backup add usb "node-a:$PWD/usb/repo" --password-file password \
         --exclude /cache --keep-daily 9 --bandwidth 50 >/dev/null
     kepler backup run usb --wait --json >earlier-run.json
@@ -309,17 +345,33 @@ record_family() {
     kepler user list --json >users.json
     kepler access --json >access.json
     kepler alert list --json >alerts.json
-    kepler backup status --json >backups.json
+    # The paused backup makes it exit with 1.
+    kepler backup status --json >backups.json || [ $? = 1 ]
     curl -fsS --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/v1/ended-links" >ended-links.json
     stop a
     date +%s >recorded-at
     pack node-a node.env recorded-at devices television.key {selection,ended}.url root.pem usb password files bucket-settings \
-        {welcome,users,access,alerts,backups,earlier-run,ended-links}.json
+        {welcome,users,access,alerts,backups,earlier-run,ended-links}.json \
+        anna.{seed,recovery} {stolen,home-only}.key pebble.{pem,key} uploaded-at
+}
+
+# Syncs ben's home with `tablet`. Its rules follow a renamed folder, and it is left with a question.
+sync_tablet() {
+    mkdir -p tablet/{drafts,trip}
+    for file in drafts/{sent,excluded,ignored} trip/photo; do echo "$file" >"tablet/$file"; done
+    echo /drafts/ignored >tablet/.keplerignore
+    on_device ben sync --two-way tablet kepler:ben --exclude /drafts/excluded
+    kepler user add anna --read ben/trip >/dev/null
+    mv tablet/drafts tablet/letters
+    on_device ben sync --two-way tablet kepler:ben
+    rm -r tablet/trip
+    on_device ben sync --two-way tablet kepler:ben || [ $? = 1 ]
 }
 
 record_folder() {
     start_with_secrets
     add_user ben --write former
+    sync_tablet
     mkdir -p laptop/empty laptop/kept
     for file in kept/{1..12} über {edited,deleted}-{before,here,there}; do echo "$file" >"laptop/$file"; done
     content 'two chunks' 1048676 >'laptop/two chunks'
@@ -350,7 +402,7 @@ record_folder() {
     kepler rm shared/deleted-there
     stop a
     date +%s >recorded-at
-    pack node-a node.env recorded-at devices laptop
+    pack node-a node.env recorded-at devices laptop tablet
 }
 
 "record_$kind"
