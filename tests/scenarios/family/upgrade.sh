@@ -6,6 +6,8 @@ start_server
 start_updater 127.0.0.1
 open_archive "${ARCHIVE:-family-1}"
 configure_recorded 1 node-a
+# The mail server uses this certificate.
+[ ! -e pebble.pem ] || configure 1 "SSL_CERT_FILE=$PWD/pebble.pem"
 start 1
 
 # Releases before 0.3.0 have none of these records.
@@ -27,6 +29,47 @@ if [ -e ended.url ]; then
 fi
 
 still_says users.json user list
+
+# log_in_anna [CODE]
+log_in_anna() { printf '%s\n' 'password of anna' "$@" | on_device phone login "$KEPLER_URL" --user anna; }
+
+# Releases before 0.5.0 have none of these.
+if [ -e anna.seed ]; then
+  demand oathtool mailpit
+  refuses 'on the line after the password' log_in_anna
+  refuses 'already used' log_in_anna "$(sed -n 1p anna.recovery)"
+  log_in_anna "$(sed -n 2p anna.recovery)"
+  # The next code stays valid for longest.
+  log_in_anna "$(oathtool --totp --base32 --now '30 seconds' "$(<anna.seed)")"
+  ok 'the second factor is asked for, and a used recovery code stays used'
+
+  by "$(<stolen.key)" refuses '"status":401' api GET me
+  refuses 'paused since the keys were reset' kepler backup run paused
+  kepler backup set paused --resume
+  kepler backup check paused
+  ok 'a key that was reset stays ended, and the paused backup can be resumed'
+
+  local_name=$(jq --exit-status --raw-output .cluster.local_name devices/roaming/.config/kepler/login.json)
+  [ "$(on_device roaming cat Films/film)" = Films/film ]
+  [ "$(jq --raw-output .cluster.local_name devices/phone/.config/kepler/login.json)" = "$local_name" ]
+  read_film=(curl --fail-with-body --silent --oauth2-bearer "$(<home-only.key)" "$KEPLER_URL/v1/files/Films/film")
+  [ "$("${read_film[@]}")" = Films/film ]
+  refuses 'only in the home network' "${read_film[@]}" --header 'X-Forwarded-For: 198.51.100.7'
+  ok 'a login finds its cluster at a learned address, the local name stays, and its key works only at home'
+
+  curl --fail --silent --head --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/dav/anna/final" | grep -i "^last-modified: $(<uploaded-at)"
+  s3_request HEAD anna/final --head >headers
+  if grep -i ^x-amz-meta- headers; then fail 'a pinned date shows as S3 metadata'; fi
+  ok 'a moved file keeps the date of its upload'
+
+  # The alerts are tested below.
+  echo anna@home.test:mail-password >accounts
+  mailpit --disable-version-check --smtp-disable-rdns --smtp 127.0.0.1:587 --listen 127.0.0.1:8025 --smtp-require-starttls \
+    --smtp-tls-cert pebble.pem --smtp-tls-key pebble.key --smtp-auth-file accounts >mailpit.log 2>&1 &
+  eventually curl --silent --request NOOP smtp://127.0.0.1:587
+  eventually curl --fail --silent http://127.0.0.1:8025/readyz
+fi
+
 refuses 'the name or the password is wrong' on_device new login "$KEPLER_URL" --user ben <<<'password of anna'
 on_device new login "$KEPLER_URL" --user ben <<<'password of ben'
 for device in ben new; do
@@ -73,6 +116,9 @@ ok 'the certificate is served'
 still_says alerts.json alert list
 kepler alert test
 [ -s ntfy ] || fail 'the alert did not reach its URL'
+if [ -e accounts ]; then
+  curl --fail --silent http://127.0.0.1:8025/api/v1/messages | jq --exit-status '.messages[0].To[0].Address == "anna@home.test"'
+fi
 jq '.backups[] |= {name, target, every_secs, append_only, last} + ({options: (.options | values)} // {})' backups.json >settings.json
 still_says settings.json backup status
 kepler backup run usb --wait

@@ -19,6 +19,18 @@ done
 refuses 'the name or the password is wrong' on_device removed login "$KEPLER_URL" --user removed <<<'password of removed'
 ok 'files, users and keys come back'
 
+# log_in_anna [CODE]
+log_in_anna() { printf '%s\n' 'password of anna' "$@" | on_device phone login "$KEPLER_URL" --user anna; }
+
+# Releases before 0.5.0 have no second factor and no reset of the keys.
+if [ -e anna.seed ]; then
+  demand oathtool
+  refuses 'already used' log_in_anna "$(sed -n 1p anna.recovery)"
+  log_in_anna "$(oathtool --totp --base32 --now '30 seconds' "$(<anna.seed)")"
+  refuses '"status":401' curl --fail-with-body --silent --oauth2-bearer "$(<stolen.key)" "$KEPLER_URL/v1/me"
+  ok 'the second factor comes back, and a key that was reset does not'
+fi
+
 kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password --snapshot "$(jq --raw-output .last.id earlier-run.json)"
 [ "$(on_device new cat Family/deleted)" = Family/deleted ]
 ok 'an earlier run has the file that was deleted after it'
