@@ -7,13 +7,23 @@ open_archive "${ARCHIVE:-folder-1}"
 configure_recorded 1 node-a
 start 1
 # An unpacked state is a copy, which would be set aside. One that names no origin is trusted.
-sqlite3 laptop/.kepler/state.db "DELETE FROM meta WHERE key = 'origin'"
+for state in */.kepler/state.db; do sqlite3 "$state" "DELETE FROM meta WHERE key = 'origin'"; done
 
 # Releases before 0.4.0 have no deletes that wait, and follow no renamed folder.
 if [ -e laptop/moved-to ]; then
   says laptop "kepler rm 'shared/moved-from'"
   on_device ben sync --two-way laptop kepler:former --dry-run 2>&1 | grep 'was renamed'
   ok 'the folder remembers the delete that waits, and its former name in the store'
+fi
+
+# Before 0.5.0, no rule follows a renamed folder, and nothing is asked about a shared one.
+if [ -e tablet ]; then
+  refuses 'the shared folder trip/ would be deleted' on_device ben sync --two-way tablet kepler:ben
+  on_device ben sync --resume keep tablet
+  on_device ben sync --two-way tablet kepler:ben
+  holds tablet/trip/photo trip/photo
+  [ "$(kepler ls ben/letters/)" = ben/letters/sent ]
+  ok 'the question about a shared folder can be answered, and rules still apply to a renamed folder'
 fi
 
 cp --archive laptop expected
