@@ -134,8 +134,8 @@ impl MemberDisks {
             SettingsSource::SystemService => DiskAnswer::UnlistedFolder { listed, is_system_service: true },
             SettingsSource::UserFile => DiskAnswer::UnlistedFolder { listed, is_system_service: false },
             _ => DiskAnswer::Failed(format!(
-                "{} is not in a folder of {}'s BACKUP_DIRS setting: add it to that environment variable, and restart \
-                 the node. A container also needs the folder as a volume",
+                "{} is not in a backup folder of {}. A container needs the folder as a volume. Restart the node \
+                 with the folder in the environment variable BACKUP_DIRS",
                 path.display(),
                 self.handles.me
             )),
