@@ -114,6 +114,31 @@ leave_changes_pending() {
   kepler rm anna/documents/deleted-there
 }
 
+# exchange NAME: saves a file on each side of the running sync, and waits until the other side has it.
+exchange() {
+  echo here >"notes/$1-here"
+  kepler put --quiet - "anna/notes/$1-there" <<<there
+  eventually prints '^here$' kepler cat "anna/notes/$1-here"
+  eventually grep there "notes/$1-there"
+}
+
+# systemd does not restart it.
+start_sync() {
+  mkdir notes
+  systemd-run --unit running-sync --setenv HOME --setenv "XDG_CONFIG_HOME=$PWD/laptop" \
+    kepler sync --two-way "$PWD/notes" kepler:anna/notes --watch
+  exchange before
+}
+
+check_running_sync() {
+  prints deleted readlink "/proc/$(systemctl show --value --property MainPID running-sync)/exe"
+  exchange after
+  systemctl restart running-sync
+  exchange restarted
+  systemctl stop running-sync
+  [ "$(kepler ls anna/notes/ | wc -l)" = 6 ]
+}
+
 upgrade() {
   cp $settings settings.old
   dpkg --install new.deb
