@@ -2,10 +2,12 @@
 # A Debian 13 machine in qemu. The caller has its own network namespace, and the current folder takes the machine's files.
 
 address=192.0.2.2
+console_port=2323
 
 # build_image FOLDER: leaves a kernel, an initrd, a system disk and root's ssh key there. Needs the network.
 build_image() {
   local packages=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,openssh-server,adduser,ca-certificates,curl,fuse3,e2fsprogs
+  packages+=,cryptsetup,systemd-cryptsetup
   mkdir -p "$1"
   # shellcheck disable=SC2016 # mmdebstrap sets $1
   mmdebstrap --quiet --variant=apt --architectures=amd64 --include=$packages --dpkgopt=force-unsafe-io \
@@ -25,7 +27,7 @@ build_image() {
   chroot system systemctl --quiet mask {apt-daily,apt-daily-upgrade,dpkg-db-backup,e2scrub_all,fstrim}.timer \
     getty.target e2scrub_reap ldconfig modprobe@.service {dev-hugepages,dev-mqueue,sys-kernel-{config,debug,tracing}}.mount \
     systemd-{binfmt,firstboot,hwdb-update,journal-catalog-update,logind,network-generator,pstore,random-seed,sysusers}
-  find system/usr/lib/systemd/system-generators -type f -not -name systemd-fstab-generator -delete
+  find system/usr/lib/systemd/system-generators -type f -not -name systemd-fstab-generator -not -name systemd-cryptsetup-generator -delete
   rm -f "$1"/key*
   ssh-keygen -q -t ed25519 -N '' -f "$1/key"
   install -D -m 600 "$1/key.pub" system/root/.ssh/authorized_keys
@@ -50,11 +52,25 @@ power_on() {
   ip tuntap add guest mode tap
   ip address add 192.0.2.1/24 dev guest
   ip link set guest up
-  qemu-system-x86_64 -accel kvm -accel tcg -cpu Westmere -m 1536 -nodefaults -display none -serial file:console.log \
+  qemu-system-x86_64 -accel kvm -accel tcg -cpu Westmere -m 1536 -nodefaults -display none -serial chardev:console \
+    -chardev "socket,id=console,host=127.0.0.1,port=$console_port,server=on,wait=off,logfile=console.log" \
     -daemonize -pidfile qemu.pid -device virtio-rng -nic tap,ifname=guest,script=no,downscript=no,model=virtio-net-pci \
     -kernel "$1/kernel" -initrd "$1/initrd" \
     -append "${options[*]}" \
     -drive "file=$1/system.img,format=raw,if=virtio,snapshot=on" "${disks[@]}"
+}
+
+power_off() {
+  kill "$(cat qemu.pid)"
+  eventually test ! -e qemu.pid
+  eventually ip tuntap delete guest mode tap
+}
+
+# answer PROMPT LINE: types the line on the console, once that has shown the prompt.
+answer() {
+  eventually grep --text "$1" console.log
+  # The connection stays open while the serial line takes the characters.
+  { echo "$2" && sleep 5; } >"/dev/tcp/127.0.0.1/$console_port"
 }
 
 # guest COMMAND...: runs it as root. The deadline only ends a test that hangs.

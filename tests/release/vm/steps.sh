@@ -288,4 +288,28 @@ stay_stopped() {
   check_files
 }
 
+# recipe.sh has the guide's commands. cryptsetup reads one line of the input for each of its two.
+encrypt_data_disk() {
+  await_jobs
+  dpkg --install new.deb
+  sed -i 's,/dev/sdX,/dev/vdb,' recipe.sh
+  cat passphrase passphrase | bash -e recipe.sh
+  kepler init --set MIN_FREE_MB=64
+  await_node
+  mkdir files
+  store large
+  echo 'a line of the diary' >files/diary
+  kepler put --quiet files/diary files/diary
+}
+
+check_encrypted_disk() {
+  await_jobs
+  await_node
+  prints running systemctl is-system-running
+  prints /dev/mapper/kepler findmnt /var/lib/kepler
+  grep --recursive --quiet --file files/diary /var/lib/kepler
+  store after-reboot
+  check_files
+}
+
 "$1"
