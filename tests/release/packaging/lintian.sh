@@ -4,5 +4,6 @@
 demand dpkg-deb lintian
 
 package "$built"
-lintian --allow-root --fail-on error,warning "$work"/dist/*.deb
+# Only the packages of the tests are uncompressed.
+lintian --allow-root --fail-on error,warning --suppress-tags=uses-no-compression-for-{control,data}-tarball "$work"/dist/*.deb
 ok "lintian accepts the package"
