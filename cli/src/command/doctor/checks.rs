@@ -355,13 +355,22 @@ fn versions(survey: &Survey) -> Vec<Finding> {
         versions.entry(&info.version).or_default().push(info.id);
     }
     if versions.len() < 2 {
-        return Vec::new();
+        return versions.iter().filter_map(|(version, nodes)| other_release(version, nodes)).collect();
     }
     let each: Vec<String> =
         versions.iter().map(|(version, nodes)| format!("{version} on {}", list(nodes))).collect();
     let problem = format!("members run different versions: {}", each.join("; "));
     let fix = "upgrade the older nodes one at a time, and wait for `kepler health --watch` after each";
     vec![finding(Severity::Warning, &versions.into_values().flatten().collect::<Vec<_>>(), problem, fix)]
+}
+
+/// A node whose program was replaced runs the old release until it is restarted.
+fn other_release(version: &str, nodes: &[NodeId]) -> Option<Finding> {
+    let own = env!("CARGO_PKG_VERSION");
+    let release = version.split_once('+').map_or(version, |(release, _commit)| release);
+    let problem = format!("the cluster runs {release}, and this `kepler` is {own}");
+    let fix = "upgrade the older one; after replacing a node's program, run `kepler stop` and `kepler start`";
+    (release != own).then(|| finding(Severity::Note, nodes, problem, fix))
 }
 
 fn zones(survey: &Survey) -> Vec<Finding> {
@@ -518,6 +527,13 @@ mod tests {
             .len()
         };
         assert_eq!([ports_of("joining"), ports_of("alive")], [1, 0]);
+    }
+
+    #[test]
+    fn a_cluster_of_another_release_gets_a_note() {
+        let severity = |version| other_release(version, &[]).map(|found| found.severity);
+        assert_eq!(severity("0.4.0+b94c146"), Some(Severity::Note));
+        assert_eq!(severity(concat!(env!("CARGO_PKG_VERSION"), "+1234567")), None);
     }
 
     #[test]
