@@ -90,6 +90,9 @@ pub async fn login(
     if has_temporary_key {
         output.note("one of the two machines is off, so this login can only read, for at most 12 hours: log in again when both run");
     }
+    if kept.is_some_and(|kept| kept.token != login.token) {
+        output.note("a sync or mount that is running may keep the earlier login until you restart it");
+    }
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
     }) {
