@@ -48,3 +48,6 @@ still_says() {
     'all(tostream | select(length == 2); . as [$path, $value] | $now[0] | getpath($path) == $value)' "$1" >/dev/null ||
     fail "kepler ${*:2} said $(cat "$1"), and now says $(cat now.json)"
 }
+
+# log_in_anna [CODE]
+log_in_anna() { printf '%s\n' 'password of anna' "$@" | on_device phone login "$KEPLER_URL" --user anna; }

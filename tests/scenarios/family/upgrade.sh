@@ -30,9 +30,6 @@ fi
 
 still_says users.json user list
 
-# log_in_anna [CODE]
-log_in_anna() { printf '%s\n' 'password of anna' "$@" | on_device phone login "$KEPLER_URL" --user anna; }
-
 # Releases before 0.5.0 have none of these.
 if [ -e anna.seed ]; then
   demand oathtool mailpit

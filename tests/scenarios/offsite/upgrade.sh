@@ -19,9 +19,6 @@ done
 refuses 'the name or the password is wrong' on_device removed login "$KEPLER_URL" --user removed <<<'password of removed'
 ok 'files, users and keys come back'
 
-# log_in_anna [CODE]
-log_in_anna() { printf '%s\n' 'password of anna' "$@" | on_device phone login "$KEPLER_URL" --user anna; }
-
 # Releases before 0.5.0 have no second factor and no reset of the keys.
 if [ -e anna.seed ]; then
   demand oathtool
