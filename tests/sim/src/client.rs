@@ -411,7 +411,7 @@ impl Clients {
             }
             history.push(line);
         }
-        // Tombstones of unanswered deletes that could not be told apart. M1 checks that a client asked for each.
+        // Tombstones of unanswered deletes that could not be told apart. `run::requests` checks that a client asked for each.
         let own = ledger
             .stored
             .values()

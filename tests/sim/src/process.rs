@@ -22,6 +22,7 @@ use kepler_types::version::{Dot, Moved, Version};
 
 use super::disk::Disk;
 use super::network::Place;
+use crate::invariants::Invariant;
 
 /// What time a process believes it is.
 #[derive(Clone, Copy, Debug)]
@@ -306,7 +307,7 @@ pub trait Durable {
         Vec::new()
     }
     /// What the node itself found to be broken, by invariant.
-    fn take_broken(&mut self) -> Vec<(&'static str, String)> {
+    fn take_broken(&mut self) -> Vec<(Invariant, String)> {
         Vec::new()
     }
     /// How many copies it ever set aside because they were rotten or gone.

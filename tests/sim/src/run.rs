@@ -51,7 +51,7 @@ use stripes::Margins;
 pub use summary::{ClusterChange, SummaryTrial, TrialReport};
 
 use super::client::{Clients, Planned, name_of};
-use super::invariants::{Ledger, Violation};
+use super::invariants::{Invariant, Ledger, Violation};
 use super::process::{Durable, Process};
 use super::trace::Trace;
 use super::world::{Happening, World};
@@ -175,7 +175,7 @@ impl<P: Process> Run<P> {
                 Happening::Broken { operation } => self.clients.broken(operation, self.world.now()),
                 Happening::Tampered { place, forgery } => {
                     let detail = format!("n{place} believed a datagram that was {forgery:?}");
-                    self.ledger.violations.push(self.violation("I19", detail));
+                    self.ledger.violations.push(self.violation(Invariant::ForgeriesAreIgnored, detail));
                 }
                 Happening::Left(place) => {
                     self.rosters.left += 1;
@@ -225,7 +225,7 @@ impl<P: Process> Run<P> {
         }
     }
 
-    fn violation(&self, invariant: &'static str, detail: String) -> Violation {
+    fn violation(&self, invariant: Invariant, detail: String) -> Violation {
         Violation { seed: self.plan.options.seed, invariant, at: self.world.now(), detail }
     }
 
@@ -233,21 +233,16 @@ impl<P: Process> Run<P> {
         let nodes: Vec<String> = self.world.nodes.iter().map(|n| n.id.to_string()).collect();
         let history = self.clients.complete(&self.ledger, &nodes);
         let mut excused = self.excused;
-        match crate::history::checker::check(&history) {
-            Ok(found) => {
-                for violation in found {
-                    let detail = violation.to_string();
-                    let names = |dot: &Dot| detail.contains(&format!("{dot} "));
-                    if self.rosters.unknown.iter().any(names) {
-                        excused += 1;
-                        continue;
-                    }
-                    self.ledger.violations.push(self.violation(violation.invariant, detail));
-                }
+        let found = crate::history::checker::check(&history)
+            .unwrap_or_else(|malformed| panic!("seed {}: {malformed}", self.plan.options.seed));
+        for violation in found {
+            let detail = violation.to_string();
+            let names = |dot: &Dot| detail.contains(&format!("{dot} "));
+            if self.rosters.unknown.iter().any(names) {
+                excused += 1;
+                continue;
             }
-            Err(malformed) => {
-                self.ledger.violations.push(self.violation("history", malformed.to_string()));
-            }
+            self.ledger.violations.push(self.violation(violation.invariant, detail));
         }
         let mut state = Trace::default();
         for node in &self.world.nodes {

@@ -19,6 +19,7 @@ use super::disk::{Data, Disk};
 use super::network::Place;
 use super::process::{Answer, Ask, Broken, Clocks, Durable, Input, Output, Process, Seat};
 use super::run::{Options, Plan, Report, run, shrink};
+use crate::invariants::Invariant;
 
 #[derive(Clone, Copy, Default)]
 struct Toy {
@@ -341,20 +342,25 @@ fn a_sound_toy_passes_and_one_seed_gives_one_trace() {
 fn a_toy_that_acknowledges_one_short_is_found() {
     let report = sweep(Toy { one_short: true, ..Toy::default() }, 3);
     let found: BTreeSet<_> = report.violations.iter().map(|v| v.invariant).collect();
-    assert!(found.contains("I4"), "{found:?}");
+    assert!(found.contains(&Invariant::DurableWhenAcknowledged), "{found:?}");
 }
 
 #[test]
 fn a_toy_that_leaves_out_the_folders_sync_is_found() {
     let report = sweep(Toy { no_folder_sync: true, ..Toy::default() }, 1);
-    assert!(report.violations.iter().any(|v| v.invariant == "I4"));
+    assert!(report.violations.iter().any(|v| v.invariant == Invariant::DurableWhenAcknowledged));
 }
 
 #[test]
 fn a_failing_plan_shrinks_to_what_fails() {
     let config = Toy { local_context: true, ..Toy::default() };
     let plan = plan(1);
-    assert!(run::<Machine>(&plan, config).violations.iter().any(|v| v.invariant == "I9"));
+    assert!(
+        run::<Machine>(&plan, config)
+            .violations
+            .iter()
+            .any(|v| v.invariant == Invariant::WritesSupersedeWhatTheySaw)
+    );
     let small = shrink::<Machine>(&plan, &config, 60);
     assert!(!run::<Machine>(&small, config).violations.is_empty());
     let size = |plan: &Plan| plan.faults.len() + plan.questions.len();

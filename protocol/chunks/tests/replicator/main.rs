@@ -159,7 +159,7 @@ fn stall(seed: u64) -> Result<(), String> {
     for number in 0..100 {
         let (holders, owners) = (world.holders(&chunk(number)), world.owners(&chunk(number)));
         if !owners.is_subset(&holders) {
-            return Err(format!("I5: chunk {number} is on {holders:?}, not {owners:?}"));
+            return Err(format!("ChunksEndOnOwners: chunk {number} is on {holders:?}, not {owners:?}"));
         }
     }
     Ok(())
@@ -371,12 +371,18 @@ fn judge(world: &mut World) -> Result<(), String> {
         let expected = if wanted { owners } else { BTreeSet::new() };
         if ever && holders != expected {
             let state = world.describe(&chunk);
-            return Err(format!("I5: chunk {number} is on {holders:?}, not {expected:?}\n{state}"));
+            return Err(format!(
+                "ChunksEndOnOwners: chunk {number} is on {holders:?}, not {expected:?}\n{state}"
+            ));
         }
     }
     let before = world.sent;
     world.run(200 * SECOND);
-    if world.sent > before { Err(format!("I17: {} sent at rest", world.sent - before)) } else { Ok(()) }
+    if world.sent > before {
+        Err(format!("SettlesAfterFaults: {} sent at rest", world.sent - before))
+    } else {
+        Ok(())
+    }
 }
 
 #[test]

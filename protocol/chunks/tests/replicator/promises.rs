@@ -60,7 +60,9 @@ fn promises_of(seed: u64, periods: &[Duration]) -> Result<(), String> {
                     let of = ids.iter().position(|id| id == owner).unwrap();
                     if stores[of].promise(clock(of), chunk, &[], claim.period) {
                         if !stores[of].has(&chunk) {
-                            return Err(format!("I8: {owner} vouches for what it is deleting"));
+                            return Err(format!(
+                                "ReleaseKeepsRedundancy: {owner} vouches for what it is deleting"
+                            ));
                         }
                         promised[of] = promised[of].max(Some(now + claim.period));
                         claim.promises.insert(*owner);
@@ -81,7 +83,7 @@ fn promises_of(seed: u64, periods: &[Duration]) -> Result<(), String> {
                     if others < needed || age >= claim.period / 2 || !kept {
                         let me = ids[at];
                         return Err(format!(
-                            "I8: {me} leaves {others} after {age:?}, its promise kept: {kept}"
+                            "ReleaseKeepsRedundancy: {me} leaves {others} after {age:?}, its promise kept: {kept}"
                         ));
                     }
                 }

@@ -598,7 +598,8 @@ impl World {
                 let marked = node.rows.collect(&judge, &chunks);
                 for (chunk, _) in &marked {
                     if let Some(dot) = self.needed(at, chunk) {
-                        self.broken.push(format!("I7: n{at} collects {chunk}, which {dot} needs"));
+                        self.broken
+                            .push(format!("NeededChunksStay: n{at} collects {chunk}, which {dot} needs"));
                     }
                     let time = self.some(0, 60);
                     self.events.after(time, Event::Unlink { at, run, chunk: *chunk, done: None });
@@ -694,19 +695,23 @@ impl World {
     fn released_piece(&mut self, at: usize, piece: &ChunkId) {
         let margin = self.stripe(piece, |_| true).margin();
         if margin < self.least_margin {
-            self.broken.push(format!("I8: n{at} releases {piece} and leaves a margin of {margin}"));
+            self.broken.push(format!(
+                "ReleaseKeepsRedundancy: n{at} releases {piece} and leaves a margin of {margin}"
+            ));
         }
     }
 
     fn released_copy(&mut self, at: usize, chunk: &ChunkId) {
         let others = self.holders(chunk).into_iter().filter(|other| *other != at).count();
         if others < self.roster.replicas() && !self.nodes[at].believes.contains(&State::Leaving) {
-            self.broken.push(format!("I8: n{at} releases {chunk} with {others} copies elsewhere"));
+            self.broken.push(format!(
+                "ReleaseKeepsRedundancy: n{at} releases {chunk} with {others} copies elsewhere"
+            ));
         }
         self.carried(at, chunk);
     }
 
-    /// I7: each reference that keeps this copy also keeps a copy on another node.
+    /// Each reference that keeps this copy also keeps a copy on another node.
     fn carried(&mut self, at: usize, chunk: &ChunkId) {
         let row = self.nodes[at].rows.row(chunk).cloned().unwrap_or_default();
         let holders = self.holders(chunk);
@@ -715,7 +720,7 @@ impl World {
                 self.nodes[**other].rows.row(chunk).is_some_and(|row| row.dots.contains(dot))
             };
             if holders.iter().filter(has).count() < self.roster.replicas() {
-                self.broken.push(format!("I7: n{at} releases {chunk} and leaves {dot} behind"));
+                self.broken.push(format!("NeededChunksStay: n{at} releases {chunk} and leaves {dot} behind"));
             }
         }
     }

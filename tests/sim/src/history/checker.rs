@@ -3,22 +3,22 @@
 //! What an operation on a name *knew* is a set X of versions of that name. A history is right if
 //! every operation that ended well can be given an X such that
 //!
-//! - X holds every write of a majority acknowledged before the operation began (I1, read after
-//!   write), unless it is a read that says it was answered locally, or a `fast` write;
+//! - X holds every write of a majority acknowledged before the operation began,
+//!   unless it is a read that says it was answered locally, or a `fast` write;
 //! - X holds what an earlier operation through the same run of the same node knew, and that
-//!   operation's own version (I14);
+//!   operation's own version;
 //! - X holds nothing that had not begun when the operation ended, and nothing that failed;
 //! - a read's live survivors are exactly the versions of X that are neither tombstones nor
-//!   superseded by another of X (I6); where only the head is known, nothing in X supersedes it;
+//!   superseded by another of X; where only the head is known, nothing in X supersedes it;
 //! - every live version of X is in the context of an unconditional write, or superseded by another
-//!   of X or by a write under way at the same time (I9); naming more than that does no harm (a
+//!   of X or by a write under way at the same time; naming more than that does no harm (a
 //!   `fast` write names what it will supersede, and so does what follows it before it is published);
 //!   A read that was answered locally may show beside them what only a version that the node has
 //!   never met superseded;
 //! - the base of a conditional write survives in X; for `If-None-Match: *` nothing live does.
 //!
 //! Superseding is transitive. Beside that, a version token means one name, value and context for
-//! ever (I22), and no token has two successful conditional writers (I21); of two successful
+//! ever, and no token has two successful conditional writers; of two successful
 //! creations of a name one knew the other.
 //!
 //! Why this is polynomial: the sets that explain one operation, the demands from below left aside,
@@ -32,12 +32,12 @@ use std::fmt;
 use kepler_api::Durability;
 
 use super::{Action, History, Malformed, Operation, Phase, Token};
+use crate::invariants::Invariant;
 
 /// What is wrong with a history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Violation {
-    /// The invariant of `RELIABILITY` that is broken.
-    pub invariant: &'static str,
+    pub invariant: Invariant,
     /// The name concerned.
     pub name: String,
     pub operations: Vec<u64>,
@@ -47,7 +47,11 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on {:?}, operations {:?}: {}", self.invariant, self.name, self.operations, self.detail)
+        write!(
+            f,
+            "{:?} on {:?}, operations {:?}: {}",
+            self.invariant, self.name, self.operations, self.detail
+        )
     }
 }
 
@@ -73,7 +77,7 @@ pub fn check_operations(operations: &[Operation]) -> Vec<Violation> {
     violations
 }
 
-/// I22: a token means one name, value and context for ever.
+/// A token means one name, value and context for ever.
 fn one_meaning(operations: &[Operation]) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut meanings: BTreeMap<&Token, &Operation> = BTreeMap::new();
@@ -88,7 +92,7 @@ fn one_meaning(operations: &[Operation]) -> Vec<Violation> {
         let same_kind = !operation.is_write() || known.action == operation.action;
         if !(same_name && same_value && same_kind) || (known.is_write() && operation.is_write()) {
             violations.push(Violation {
-                invariant: "I22",
+                invariant: Invariant::DotNamesOneVersion,
                 name: operation.name.clone(),
                 operations: vec![known.id, operation.id],
                 detail: format!("{token} names two versions"),
@@ -234,15 +238,15 @@ impl<'a> Register<'a> {
         violations
     }
 
-    fn invariant_of(&self, operation: &Operation, lost: &Written) -> &'static str {
+    fn invariant_of(&self, operation: &Operation, lost: &Written) -> Invariant {
         if lost.tombstone {
-            "I6"
+            Invariant::DeletedStaysDeleted
         } else if operation.is_write() {
-            "I9"
+            Invariant::WritesSupersedeWhatTheySaw
         } else if lost.acknowledged && !operation.local {
-            "I1"
+            Invariant::AcknowledgedWritesSurvive
         } else {
-            "I14"
+            Invariant::ReadsNeverGoBack
         }
     }
 
@@ -251,7 +255,7 @@ impl<'a> Register<'a> {
         let mut violations = Vec::new();
         let mut complain = |operation: &Operation, detail: String| {
             violations.push(Violation {
-                invariant: "I9",
+                invariant: Invariant::WritesSupersedeWhatTheySaw,
                 name: name.into(),
                 operations: vec![operation.id],
                 detail,
@@ -311,7 +315,11 @@ impl<'a> Register<'a> {
             }
             if !detail.is_empty() {
                 violations.push(Violation {
-                    invariant: if operation.is_write() { "I9" } else { "I14" },
+                    invariant: if operation.is_write() {
+                        Invariant::WritesSupersedeWhatTheySaw
+                    } else {
+                        Invariant::ReadsNeverGoBack
+                    },
                     name: name.into(),
                     operations: vec![operation.id],
                     detail: format!("{detail} in what {} knew", describe(operation)),
@@ -416,7 +424,7 @@ impl<'a> Register<'a> {
         }
     }
 
-    /// I21: one successful conditional writer a token, and creations that know of one another.
+    /// One successful conditional writer a token, and creations that know of one another.
     fn fenced(&self, name: &str, sets: &[Option<BTreeSet<usize>>]) -> Vec<Violation> {
         let mut violations = Vec::new();
         let winners: Vec<usize> = (0..self.operations.len())
@@ -433,7 +441,7 @@ impl<'a> Register<'a> {
                 let strangers = a.if_absent && b.if_absent && !knew(*first, b) && !knew(*second, a);
                 if same_base || strangers {
                     violations.push(Violation {
-                        invariant: "I21",
+                        invariant: Invariant::OneConditionalWriteWins,
                         name: name.into(),
                         operations: vec![a.id, b.id],
                         detail: "two conditional writes of one base succeeded".into(),

@@ -2,6 +2,7 @@
 
 use super::checker::{check, check_operations};
 use super::*;
+use crate::invariants::Invariant;
 
 fn base(id: u64, node: &str, start: u64, end: u64) -> Operation {
     Operation {
@@ -43,7 +44,7 @@ fn get(id: u64, node: &str, survivors: &[&str], start: u64, end: u64) -> Operati
     }
 }
 
-fn broken(operations: &[Operation]) -> Vec<&'static str> {
+fn broken(operations: &[Operation]) -> Vec<Invariant> {
     check_operations(operations).into_iter().map(|v| v.invariant).collect()
 }
 
@@ -52,9 +53,15 @@ fn what_a_write_under_way_at_the_same_time_superseded_need_not_be_named() {
     let fast = Operation { durability: Durability::Fast, ..put(1, "a", &[], 0, 1) };
     let fenced = Operation { if_match: Some("v1".into()), ..put(2, "b", &["v1"], 2, 9) };
     let beside = |start| [fast.clone(), fenced.clone(), put(3, "a", &[], start, start + 5)];
-    assert_eq!(broken(&beside(3)), [""; 0]);
-    assert!(broken(&beside(10)).contains(&"I9"), "what was acknowledged before is to be superseded");
-    assert!(broken(&[fast.clone(), put(3, "a", &[], 3, 8)]).contains(&"I9"), "nothing superseded it");
+    assert_eq!(broken(&beside(3)), []);
+    assert!(
+        broken(&beside(10)).contains(&Invariant::WritesSupersedeWhatTheySaw),
+        "what was acknowledged before is to be superseded"
+    );
+    assert!(
+        broken(&[fast.clone(), put(3, "a", &[], 3, 8)]).contains(&Invariant::WritesSupersedeWhatTheySaw),
+        "nothing superseded it"
+    );
 }
 
 #[test]
@@ -67,27 +74,34 @@ fn a_history_of_reads_and_writes_in_order_is_right() {
         delete(5, "c", &["v3"], 8, 9),
         get(6, "a", &[], 10, 11),
     ];
-    assert_eq!(broken(&history), [""; 0]);
+    assert_eq!(broken(&history), []);
 }
 
 #[test]
 fn a_lost_write_is_found() {
-    assert_eq!(broken(&[put(1, "a", &[], 0, 1), get(2, "b", &[], 2, 3)]), ["I1"]);
+    assert_eq!(
+        broken(&[put(1, "a", &[], 0, 1), get(2, "b", &[], 2, 3)]),
+        [Invariant::AcknowledgedWritesSurvive]
+    );
     let overwritten = [put(1, "a", &[], 0, 1), put(2, "b", &[], 2, 3)];
-    assert_eq!(broken(&overwritten), ["I9"], "the second write did not see the first");
+    assert_eq!(
+        broken(&overwritten),
+        [Invariant::WritesSupersedeWhatTheySaw],
+        "the second write did not see the first"
+    );
 }
 
 #[test]
 fn a_deleted_version_that_returns_is_found() {
     let history = [put(1, "a", &[], 0, 1), delete(2, "b", &["v1"], 2, 3), get(3, "c", &["v1"], 4, 5)];
-    assert_eq!(broken(&history), ["I6"]);
+    assert_eq!(broken(&history), [Invariant::DeletedStaysDeleted]);
     let through_another = [
         put(1, "a", &[], 0, 1),
         put(2, "b", &["v1"], 2, 3),
         delete(3, "b", &["v2"], 4, 5),
         get(4, "c", &["v1"], 6, 7),
     ];
-    assert!(broken(&through_another).contains(&"I6"), "superseding is transitive");
+    assert!(broken(&through_another).contains(&Invariant::DeletedStaysDeleted), "superseding is transitive");
 }
 
 #[test]
@@ -98,7 +112,7 @@ fn reads_through_one_node_never_go_back() {
     let mut gone = get(3, "b", &[], 4, 5);
     assert!(!broken(&[unsure.clone(), there.clone(), gone.clone()]).is_empty());
     gone.session = ("b".into(), 1);
-    assert_eq!(broken(&[unsure, there, gone]), [""; 0], "another run of the node promises nothing");
+    assert_eq!(broken(&[unsure, there, gone]), [], "another run of the node promises nothing");
 }
 
 #[test]
@@ -109,23 +123,23 @@ fn two_winners_of_one_token_are_found() {
         operation
     };
     let race = [put(1, "a", &[], 0, 1), conditional(2, "a", 2, 5), conditional(3, "b", 2, 5)];
-    assert_eq!(broken(&race), ["I21"]);
+    assert_eq!(broken(&race), [Invariant::OneConditionalWriteWins]);
     let late = [put(1, "a", &[], 0, 1), put(2, "a", &["v1"], 2, 3), conditional(3, "b", 4, 5)];
     assert!(!broken(&late).is_empty(), "the base was gone before the winner began");
     let absent = |id, node| Operation { if_absent: true, ..put(id, node, &[], 0, 5) };
-    assert_eq!(broken(&[absent(1, "a"), absent(2, "b")]), ["I21"]);
+    assert_eq!(broken(&[absent(1, "a"), absent(2, "b")]), [Invariant::OneConditionalWriteWins]);
 }
 
 #[test]
 fn a_dot_that_names_two_versions_is_found() {
     let mut again = put(2, "a", &["v1"], 2, 3);
     again.version = Some("v1".into());
-    assert!(broken(&[put(1, "a", &[], 0, 1), again]).contains(&"I22"));
+    assert!(broken(&[put(1, "a", &[], 0, 1), again]).contains(&Invariant::DotNamesOneVersion));
     let mut value = put(1, "a", &[], 0, 1);
     value.cid = Some("one".into());
     let mut other = get(2, "a", &["v1"], 2, 3);
     other.cid = Some("two".into());
-    assert!(broken(&[value, other]).contains(&"I22"));
+    assert!(broken(&[value, other]).contains(&Invariant::DotNamesOneVersion));
 }
 
 #[test]
@@ -144,12 +158,12 @@ fn clients_that_see_no_contexts_are_judged_too() {
         version: head.map(Into::into),
         ..base(id, "b", start, end)
     };
-    assert_eq!(broken(&[write(1, 0, 1), write(2, 2, 3), read(3, Some("v2"), 4, 5)]), [""; 0]);
+    assert_eq!(broken(&[write(1, 0, 1), write(2, 2, 3), read(3, Some("v2"), 4, 5)]), []);
     assert!(!broken(&[write(1, 0, 1), write(2, 2, 3), read(3, Some("v1"), 4, 5)]).is_empty(), "stale");
     assert!(!broken(&[write(1, 0, 1), read(3, None, 4, 5)]).is_empty(), "lost");
     let erased = Operation { action: Action::Delete, version: None, ..base(2, "a", 2, 3) };
     assert!(!broken(&[write(1, 0, 1), erased.clone(), read(3, Some("v1"), 4, 5)]).is_empty(), "back");
-    assert_eq!(broken(&[write(1, 0, 1), erased, read(3, None, 4, 5)]), [""; 0]);
+    assert_eq!(broken(&[write(1, 0, 1), erased, read(3, None, 4, 5)]), []);
 }
 
 #[test]

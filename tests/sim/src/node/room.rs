@@ -27,6 +27,7 @@ use kepler_types::wire::Load;
 use super::queue::Queue;
 use super::witness::Witness;
 use crate::disk::{Data, Disk};
+use crate::invariants::Invariant;
 use crate::process::{Deleted, Durable};
 
 /// The size of every simulated chunk.
@@ -331,7 +332,7 @@ impl Durable for Room {
         std::mem::take(&mut self.witness.deleted)
     }
 
-    fn take_broken(&mut self) -> Vec<(&'static str, String)> {
+    fn take_broken(&mut self) -> Vec<(Invariant, String)> {
         std::mem::take(&mut self.witness.broken)
     }
 

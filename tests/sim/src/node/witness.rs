@@ -11,6 +11,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
+use crate::invariants::Invariant;
 use crate::process::Deleted;
 
 type Marks = BTreeMap<ChunkId, Duration>;
@@ -40,7 +41,7 @@ pub struct Witness {
     /// What was deleted since this was asked last.
     pub deleted: Vec<Deleted>,
     /// What must not be, and was.
-    pub broken: Vec<(&'static str, String)>,
+    pub broken: Vec<(Invariant, String)>,
     /// Copies set aside.
     pub set_aside: u64,
     /// Copies sent.
@@ -83,7 +84,7 @@ impl Witness {
         self.caps.push_back((now, cap));
     }
 
-    /// I18: no second holds more than the cap and a tenth.
+    /// No second may hold more than the cap and a tenth.
     pub(super) fn sends(&mut self, now: Instant, bytes: u64, me: NodeId) {
         let second = Duration::from_secs(1);
         self.sent.push_back((now, bytes));
@@ -97,18 +98,20 @@ impl Witness {
         let cap = self.caps.iter().map(|(_, cap)| *cap).max().unwrap_or(1);
         let sum: u64 = self.sent.iter().map(|(_, bytes)| bytes).sum();
         self.busiest = self.busiest.max(sum * 100 / cap);
-        self.break_if(sum * 100 > cap * (100 + OVER), "I18", || {
+        self.break_if(sum * 100 > cap * (100 + OVER), Invariant::BandwidthCapHolds, || {
             format!("{me} sent {sum} bytes within a second, and its cap is {cap}")
         });
     }
 
-    /// Graces begin and end. I8: none begins anew for the same owners.
+    /// Graces begin and end. None may begin anew for the same owners.
     pub(super) fn noted(&mut self, me: NodeId, note: &Note) {
         for (chunk, owners) in &note.surplus {
             let before = self.surplus.insert(*chunk, (self.uptime, owners.clone()));
-            self.break_if(before.is_some_and(|(_, before)| before == *owners), "I8", || {
-                format!("{me} began the grace of {chunk} anew, for the same owners")
-            });
+            self.break_if(
+                before.is_some_and(|(_, before)| before == *owners),
+                Invariant::ReleaseKeepsRedundancy,
+                || format!("{me} began the grace of {chunk} anew, for the same owners"),
+            );
         }
         for chunk in &note.wanted {
             self.surplus.remove(chunk);
@@ -132,7 +135,7 @@ impl Witness {
         self.promised.clear();
     }
 
-    pub(super) fn break_if(&mut self, broken: bool, invariant: &'static str, why: impl FnOnce() -> String) {
+    pub(super) fn break_if(&mut self, broken: bool, invariant: Invariant, why: impl FnOnce() -> String) {
         if broken && self.broken.len() < 16 {
             self.broken.push((invariant, why()));
         }

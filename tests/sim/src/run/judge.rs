@@ -12,6 +12,7 @@ use kepler_types::version::Version;
 
 use super::Run;
 use crate::client::shared_of;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Answer, Deleted, Durable, Process};
 
@@ -26,8 +27,9 @@ impl<P: Process> Run<P> {
         })
     }
 
-    /// A node decided to delete a copy. I8: N others have theirs, or what is left survives as many losses as the weakest scheme of the run, with its references.
-    /// A node that leaves may instead have moved a shard to another node, if that costs no margin. I7: nothing needs it.
+    /// A node decided to delete a copy. Either nothing needs it, or N others have theirs, or what is left survives as many
+    /// losses as the weakest scheme of the run, with its references. A node that leaves may instead have moved a shard to
+    /// another node, if that costs no margin.
     fn deleted(&mut self, place: Place, deleted: &Deleted) {
         // Where who leaves does not drain, its disk is not looked at.
         if !self.plan.options.heal && self.harm.leaving.contains_key(&place) {
@@ -61,7 +63,10 @@ impl<P: Process> Run<P> {
             is_leaving && chunk.shard().is_some() && heirs.any(is_no_weaker)
         };
         if !collected && left < needed && !is_moved(&others) {
-            broken.push(("I8", format!("{id} released {chunk} and left only {others:?}")));
+            broken.push((
+                Invariant::ReleaseKeepsRedundancy,
+                format!("{id} released {chunk} and left only {others:?}"),
+            ));
         }
         for version in self.ledger.stored.values().filter(needs) {
             let dot = version.dot;
@@ -75,16 +80,25 @@ impl<P: Process> Run<P> {
             let referred: Vec<_> = others.iter().copied().filter(refers).collect();
             let referring = self.strength(&referred, lost);
             if *collected && dots.contains(&dot) {
-                broken.push(("I7", format!("{id} collected {chunk}, which {dot} needs")));
+                broken.push((
+                    Invariant::NeededChunksStay,
+                    format!("{id} collected {chunk}, which {dot} needs"),
+                ));
             } else if *collected && self.is_promised(version) && !self.plan.options.budget.crowd {
                 // (Where all but a few leave at once, one copy may be all there is for a while.)
                 // One that lost what it had may have been one of the majority.
                 let majority = self.plan.options.fewest_copies(*replicas) / 2 + 1;
                 if left + self.harm.lost.len() + self.times_rotted(chunk) < majority {
-                    broken.push(("I7", format!("{id} collected {chunk} and left {others:?}, for {dot}")));
+                    broken.push((
+                        Invariant::NeededChunksStay,
+                        format!("{id} collected {chunk} and left {others:?}, for {dot}"),
+                    ));
                 }
             } else if !collected && dots.contains(&dot) && referring < needed && !is_moved(&referred) {
-                broken.push(("I7", format!("{id} released {chunk} and left {dot} to {referring}")));
+                broken.push((
+                    Invariant::NeededChunksStay,
+                    format!("{id} released {chunk} and left {dot} to {referring}"),
+                ));
             }
         }
         let uploads = nodes.iter().filter_map(|node| node.process.as_ref()).flat_map(P::uploading);
@@ -92,7 +106,10 @@ impl<P: Process> Run<P> {
         // all is seen in the end.
         let uploads = uploads.filter(|dot| self.rosters.binds(self.place_of(dot), dot));
         if let Some(dot) = uploads.filter(|dot| *collected && dots.contains(dot)).min() {
-            broken.push(("I7", format!("{id} collected {chunk} while it is uploaded as {dot}")));
+            broken.push((
+                Invariant::NeededChunksStay,
+                format!("{id} collected {chunk} while it is uploaded as {dot}"),
+            ));
         }
         for (invariant, detail) in broken {
             self.ledger.violations.push(self.violation(invariant, detail));
@@ -144,14 +161,14 @@ impl<P: Process> Run<P> {
         {
             let detail =
                 format!("operation {operation} was refused for the head {dot}, which is a tombstone");
-            self.ledger.violations.push(self.violation("I9", detail));
+            self.ledger.violations.push(self.violation(Invariant::WritesSupersedeWhatTheySaw, detail));
         }
         if let Answer::Read { lacking: Some(chunk), survivors, .. } = answer
             && self.verifying
             && survivors.iter().any(|version| self.is_promised(version))
         {
             let detail = format!("operation {operation}: nobody has {chunk}");
-            self.ledger.violations.push(self.violation("I1", detail));
+            self.ledger.violations.push(self.violation(Invariant::AcknowledgedWritesSurvive, detail));
         }
         let Answer::Written(version) = answer else { return };
         let Some((_, _, durability)) = self.clients.acknowledged.last() else { return };
@@ -192,7 +209,7 @@ impl<P: Process> Run<P> {
                     "operation {operation} ({}) was acknowledged with {at_home} of its home replicas {homes:?}",
                     version.dot
                 );
-                self.ledger.violations.push(self.violation("I4", detail));
+                self.ledger.violations.push(self.violation(Invariant::DurableWhenAcknowledged, detail));
             }
         }
         // Only a move or copy may count a holder that will add the reference by itself.
@@ -223,7 +240,7 @@ impl<P: Process> Run<P> {
                  {hold} durable chunks where {needed} are needed",
                 version.dot
             );
-            self.ledger.violations.push(self.violation("I4", detail));
+            self.ledger.violations.push(self.violation(Invariant::DurableWhenAcknowledged, detail));
         }
     }
 }

@@ -6,6 +6,7 @@ use kepler_types::version::{Dot, Version};
 
 use super::Run;
 use crate::client::{is_numbered, name_of};
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Answer, Durable, Process};
 
@@ -36,7 +37,7 @@ impl<P: Process> Run<P> {
         self.ledger.stored.values().find(is_it).cloned()
     }
 
-    /// Checks the healed cluster. I1: a moved file is under one of its names, unless a client replaced or deleted it there.
+    /// Checks the healed cluster: a moved file is under one of its names, unless a client replaced or deleted it there.
     pub(super) fn moved(&mut self) {
         let survivors = self.world.nodes[0].durable.survivors();
         let lives =
@@ -64,17 +65,23 @@ impl<P: Process> Run<P> {
                 if places.iter().any(|dot| self.rosters.unknown.contains(dot)) {
                     self.excused += 1;
                 } else {
-                    broken.push(("I1", format!("{}, and is under none of its names", detail())));
+                    broken.push((
+                        Invariant::AcknowledgedWritesSurvive,
+                        format!("{}, and is under none of its names", detail()),
+                    ));
                 }
             }
         }
-        // I6: what was copied and deleted is not there again, whoever went on with the copy.
+        // What was copied and deleted is not there again, whoever went on with the copy.
         for to in self.clients.copied.keys() {
             let name = name_of(*to);
             let at_name = || stored.values().filter(|version| version.name == name);
             let is_there = survivors.iter().any(|version| version.name == name && !version.is_tombstone());
             if is_there && let Some(deleted) = at_name().find(|v| v.is_tombstone() && self.is_promised(v)) {
-                broken.push(("I6", format!("{name}, a copy, was deleted by {}, and is there", deleted.dot)));
+                broken.push((
+                    Invariant::DeletedStaysDeleted,
+                    format!("{name}, a copy, was deleted by {}, and is there", deleted.dot),
+                ));
             }
         }
         for (invariant, detail) in broken {

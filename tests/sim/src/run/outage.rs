@@ -1,7 +1,4 @@
 //! An outage that outlasts the repair delay and `FORGET_AFTER_SECS`, on disks that are nearly full.
-//!
-//! - R1: writes succeed that fit in half of the space that the running machines had free.
-//! - R2: repair gives no machine a reason to evict history.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +15,7 @@ use kepler_types::wire::Load;
 
 use super::{Options, Plan, Run};
 use crate::client::{Kind, Planned, SHARED_CHUNKS};
-use crate::invariants::Violation;
+use crate::invariants::{Invariant, Violation};
 use crate::network::{Link, Place};
 use crate::node::{CHUNK_BYTES, Node, Setup};
 use crate::process::{Process, Word};
@@ -81,7 +78,7 @@ impl LongOutage {
 
         if let Some(failed) = (0..writes).find(|_| !run.write_new_file(running[0])) {
             let detail = format!("write {failed} of {writes} failed: {:?}", run.loads());
-            run.ledger.violations.push(run.violation("R1", detail));
+            run.ledger.violations.push(run.violation(Invariant::OutageLeavesRoom, detail));
         }
         OutageReport { violations: run.ledger.violations, repaired, writes }
     }
@@ -177,7 +174,9 @@ impl Run<Node> {
         // The time matters only after a day without an outage.
         let stand_in_bytes = self.node(place).replicator().stand_in_bytes(Instant::ZERO);
         if eviction::own_shortage(shortage, stand_in_bytes) > 0 {
-            self.ledger.violations.push(self.violation("R2", format!("n{place} evicts history: {load:?}")));
+            self.ledger.violations.push(
+                self.violation(Invariant::RepairEvictsNothing, format!("n{place} evicts history: {load:?}")),
+            );
         }
     }
 }

@@ -7,7 +7,7 @@ use kepler_types::time::Instant;
 
 use super::{Options, QUESTION, RESTART, Run};
 use crate::client::{Kind, Planned};
-use crate::invariants::Violation;
+use crate::invariants::{Invariant, Violation};
 use crate::network::Place;
 use crate::process::{Durable, Process};
 
@@ -127,7 +127,7 @@ impl<P: Process> Run<P> {
             }
             if self.clients.ended[0] == before {
                 let detail = format!("n{place} takes no write after healing\n{}", self.states());
-                return Err(self.violation("I17", detail));
+                return Err(self.violation(Invariant::SettlesAfterFaults, detail));
             }
         }
         let deadline = self.world.now() + EQUAL_WITHIN;
@@ -138,7 +138,7 @@ impl<P: Process> Run<P> {
             };
             if self.world.now() >= deadline {
                 let detail = format!("{difference}\n{}", self.states());
-                return Err(self.violation("I10", detail));
+                return Err(self.violation(Invariant::CatalogsConverge, detail));
             }
             self.advance(LOOK);
         }
@@ -154,7 +154,7 @@ impl<P: Process> Run<P> {
             let Some(place) = (0..self.plan.options.nodes).find(leaves) else { return Ok(()) };
             if self.world.now() >= deadline {
                 let detail = format!("n{place} does not get to leave\n{}", self.states());
-                return Err(self.violation("I17", detail));
+                return Err(self.violation(Invariant::SettlesAfterFaults, detail));
             }
             self.advance(LOOK);
         }
@@ -171,7 +171,9 @@ impl<P: Process> Run<P> {
             (healed + (COPIED_WITHIN + later) * budget.scale, healed + PLACED_WITHIN * budget.scale);
         while let Some(unreadable) = self.unrecovered() {
             if self.world.now() >= copied {
-                return Err(self.violation("I24", format!("{unreadable}\n{}", self.states())));
+                return Err(
+                    self.violation(Invariant::IntactDataRecovers, format!("{unreadable}\n{}", self.states()))
+                );
             }
             self.advance(Duration::from_secs(2));
         }
@@ -179,7 +181,7 @@ impl<P: Process> Run<P> {
             let late = self.world.now() >= copied && self.lacking().is_some();
             if late || self.world.now() >= placed {
                 let detail = format!("{misplaced}\n{}", self.states());
-                return Err(self.violation("I5", detail));
+                return Err(self.violation(Invariant::ChunksEndOnOwners, detail));
             }
             self.advance(Duration::from_secs(2));
         }
@@ -189,7 +191,10 @@ impl<P: Process> Run<P> {
         self.advance(QUIET * budget.scale);
         match self.pushed() - before {
             0 => Ok(()),
-            sent => Err(self.violation("I17", format!("{sent} copies were sent with all at its place"))),
+            sent => Err(self.violation(
+                Invariant::SettlesAfterFaults,
+                format!("{sent} copies were sent with all at its place"),
+            )),
         }
     }
 
@@ -215,7 +220,9 @@ impl<P: Process> Run<P> {
             self.advance(LOOK);
         }
         if self.clients.under_way() > 0 {
-            return Err(self.violation("I17", "a read is not answered after healing".into()));
+            return Err(
+                self.violation(Invariant::SettlesAfterFaults, "a read is not answered after healing".into())
+            );
         }
         self.moved();
         Ok(())
@@ -230,7 +237,7 @@ impl<P: Process> Run<P> {
             }
             if self.world.now() >= deadline {
                 let detail = format!("not ready after {phase}: {reasons:?}\n{}", self.states());
-                return Err(self.violation("I17", detail));
+                return Err(self.violation(Invariant::SettlesAfterFaults, detail));
             }
             self.advance(LOOK);
         }

@@ -36,7 +36,7 @@ use kepler_types::version::{Dot, Version};
 use self::calls::Error;
 use super::{RESTART, Run};
 use crate::client::Records;
-use crate::invariants::Violation;
+use crate::invariants::{Invariant, Violation};
 use crate::network::Place;
 use crate::process::{Answer, Durable as _, Process};
 use crate::rng;
@@ -235,7 +235,7 @@ impl<P: Process> Run<P> {
         self.world.now()
     }
 
-    fn violated(&mut self, invariant: &'static str, detail: String) {
+    fn violated(&mut self, invariant: Invariant, detail: String) {
         self.ledger.violations.push(self.violation(invariant, detail));
     }
 }

@@ -1,5 +1,5 @@
-//! I24: if enough intact bytes of an acknowledged version were on some disks when the faults ended, it becomes readable
-//! without an operator.
+//! Checks that an acknowledged version becomes readable without an operator, if enough of its bytes were intact when the
+//! faults ended.
 
 use kepler_api::Durability;
 use kepler_types::chunk::ChunkId;

@@ -1,4 +1,4 @@
-//! M1: a version disappears from its name only by a request that named it.
+//! Checks that a version disappears from its name only by a request that named it.
 //!
 //! Each request may write one version to each name that it gives, through the node that it was sent to. Any other version is
 //! one that the store wrote by itself. The [checker](crate::history::checker) judges whether a request could have seen what it
@@ -11,6 +11,7 @@ use kepler_types::name::Name;
 use kepler_types::version::Version;
 
 use super::Run;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Answer, Ask, Process};
 
@@ -72,7 +73,7 @@ impl<P: Process> Run<P> {
         let write = |place| Write { name: name.clone(), place, is_delete: version.is_tombstone() };
         if !name.is_system() && !self.place_of(dot).is_some_and(|place| self.requests.take(&write(place))) {
             let detail = format!("{dot} supersedes {context:?} at {name}, and no client asked for that");
-            self.ledger.violations.push(self.violation("M1", detail));
+            self.ledger.violations.push(self.violation(Invariant::WritesAreRequested, detail));
         }
     }
 }

@@ -10,6 +10,7 @@ use kepler_types::version::{Dot, Version};
 
 use super::Run;
 use crate::client::shared_of;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Durable, Process};
 
@@ -110,7 +111,10 @@ impl<P: Process> Run<P> {
         let mut broken = Vec::new();
         for version in node.durable.known() {
             if !others().any(|(_, other)| other.durable.knows(&version)) {
-                broken.push(("I1", format!("{} left, and nobody else knows {}", node.id, version.dot)));
+                broken.push((
+                    Invariant::AcknowledgedWritesSurvive,
+                    format!("{} left, and nobody else knows {}", node.id, version.dot),
+                ));
             }
         }
         // Who died on its way out goes on with that when it is back.
@@ -129,7 +133,10 @@ impl<P: Process> Run<P> {
                 let had = own.iter().any(|(_, piece)| node.durable.may_refer(piece, &version.dot));
                 if had && self.strength(&rest, |_| false) < self.weakest(wanted) {
                     let (id, dot) = (node.id, version.dot);
-                    broken.push(("I8", format!("{id} left with {chunk} of {dot}, and others have {rest:?}")));
+                    broken.push((
+                        Invariant::ReleaseKeepsRedundancy,
+                        format!("{id} left with {chunk} of {dot}, and others have {rest:?}"),
+                    ));
                 }
             }
         }

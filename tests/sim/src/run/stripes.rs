@@ -12,6 +12,7 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
 use super::Run;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Durable, Process};
 
@@ -144,7 +145,7 @@ impl<P: Process> Run<P> {
         self.incomplete(&piece.whole(), &pieces)
     }
 
-    /// Lets time pass. I23: health reports no more margin than a stripe has had on the running nodes for a while.
+    /// Lets time pass. Health may report no more margin than a stripe has had on the running nodes for a while.
     pub(super) fn advance_judging_margins(&mut self, time: Duration) {
         let until = self.world.now() + time;
         while self.world.now() < until {
@@ -178,7 +179,7 @@ impl<P: Process> Run<P> {
                 if reported > margin {
                     let detail =
                         format!("{chunk} of {dot} has a margin of {margin}, and health says {reported}");
-                    self.ledger.violations.push(self.violation("I23", detail));
+                    self.ledger.violations.push(self.violation(Invariant::MarginIsTrue, detail));
                 }
             }
         }

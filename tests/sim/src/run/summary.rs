@@ -1,10 +1,6 @@
 //! Holds the owner's summary against the disks and against real writes, while machines fail, return, lose disks and fill up.
 //!
-//! - S1: if it calls the files safe, each survives the loss of any machine that the asked node reaches. If it calls them
-//!   available, each can be read from those machines.
-//! - S2: if it says that saving works, the next write succeeds.
-//!
-//! Health has the same judge. Its margin is a claim of S1, and the word `ok` one of both.
+//! Only the machines that the asked node reaches count. Health has the same judge: its margin and the word `ok` are claims too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +12,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 
 use super::Run;
-use crate::invariants::Violation;
+use crate::invariants::{Invariant, Violation};
 use crate::network::Place;
 use crate::node::{CHUNK_BYTES, Node, Setup};
 use crate::process::{Durable as _, Process, Word};
@@ -220,11 +216,15 @@ impl Run<Node> {
             self.strength(&reached, |_| false) < claimed_strength
         });
         if let Some(pieces) = weaker {
-            self.ledger.violations.push(self.violation("S1", format!("{claims} of {pieces:?}")));
+            self.ledger
+                .violations
+                .push(self.violation(Invariant::SafeIsTrue, format!("{claims} of {pieces:?}")));
         }
         let claims_saving = summary.saving.state == SavingState::Works || health.status == HealthStatus::Ok;
         if claims_saving && !self.write_new_file(place) {
-            self.ledger.violations.push(self.violation("S2", format!("{claims}, and a write fails")));
+            self.ledger
+                .violations
+                .push(self.violation(Invariant::SavingWorksIsTrue, format!("{claims}, and a write fails")));
         }
         summary
     }

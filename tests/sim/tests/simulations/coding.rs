@@ -8,6 +8,7 @@ use kepler_api::Durability;
 use kepler_sim::client::{Kind, Planned};
 use kepler_sim::disk::Outage;
 use kepler_sim::faults::Fault;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run;
 use kepler_sim::run::{Options, Plan, Report};
@@ -218,29 +219,45 @@ fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
 
 #[test]
 fn copies_released_before_their_shards_are_durable_are_found() {
-    found(Bug::ReleasedBeforeShards, 2, &["I8"], |seed| run(&Plan::new(converting(4 * seed)), setup()));
+    found(Bug::ReleasedBeforeShards, 2, &[Invariant::ReleaseKeepsRedundancy], |seed| {
+        run(&Plan::new(converting(4 * seed)), setup())
+    });
 }
 
 #[test]
 fn two_equal_shards_counted_as_two_are_found() {
-    found(Bug::EqualShardsCount, 0, &["I4", "I5", "I8", "I23"], |seed| {
+    found(
+        Bug::EqualShardsCount,
+        0,
+        &[
+            Invariant::DurableWhenAcknowledged,
+            Invariant::ChunksEndOnOwners,
+            Invariant::ReleaseKeepsRedundancy,
+            Invariant::MarginIsTrue,
+        ],
+        |seed| run(&Plan::new(steady(seed)), setup()),
+    );
+}
+
+#[test]
+fn a_reference_that_misses_a_shard_holder_is_found() {
+    found(Bug::ReferenceMissesHolder, 0, &[Invariant::DurableWhenAcknowledged], |seed| {
         run(&Plan::new(steady(seed)), setup())
     });
 }
 
 #[test]
-fn a_reference_that_misses_a_shard_holder_is_found() {
-    found(Bug::ReferenceMissesHolder, 0, &["I4"], |seed| run(&Plan::new(steady(seed)), setup()));
-}
-
-#[test]
 fn a_deduplication_hit_on_a_rotten_shard_is_found() {
-    found(Bug::HitUnread, 0, &["I4"], |seed| run(&second_faults(seed), setup()));
+    found(Bug::HitUnread, 0, &[Invariant::DurableWhenAcknowledged], |seed| {
+        run(&second_faults(seed), setup())
+    });
 }
 
 #[test]
 fn intact_shards_that_stay_in_the_quarantine_are_found() {
-    found(Bug::QuarantineForgotten, 0, &["I24"], |seed| run(&second_faults(seed), setup()));
+    found(Bug::QuarantineForgotten, 0, &[Invariant::IntactDataRecovers], |seed| {
+        run(&second_faults(seed), setup())
+    });
 }
 
 /// Files are moved while m members are off. Then m others lose their chunk disks, and the first ones run while the rest is
@@ -276,7 +293,10 @@ fn moved_files_survive_lost_chunk_disks(forms: &'static [Redundancy]) {
         plan.options.heal = false;
         let _planted = Bugs::from([Bug::AbsentShardsUnflagged]).plant();
         let broken = run(&plan, setup).violations;
-        let failed_reads = broken.iter().filter(|violation| violation.invariant == "I1").count();
+        let failed_reads = broken
+            .iter()
+            .filter(|violation| violation.invariant == Invariant::AcknowledgedWritesSurvive)
+            .count();
         println!("seed {seed}: with the bug, {failed_reads} of {} moved files are unreadable", sound.moved);
         assert!(failed_reads > 0, "{broken:#?}");
     }

@@ -13,7 +13,7 @@ use kepler_testkit::effort::seeds;
 use kepler_types::level::DATED_TIES;
 use kepler_types::time::Instant;
 
-/// I10: from when all faults end, whatever a node has to do before it is ready.
+/// How long catalogs may differ after the faults end, whatever a node has to do before it is ready.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 
 /// Runs seeds with pages of random sizes; at the first that breaks something, prints its options, shrinks it, and fails.
@@ -37,7 +37,7 @@ fn sweep_with(title: &str, seeds: Range<u64>, setup: Setup, options: impl Fn(u64
     println!("{title}: {sum}");
     // In none of these is anything lost with members that are given up.
     assert_eq!(sum.excused, 0, "{title}: {sum}");
-    assert!(sum.equal_after <= EQUAL_WITHIN, "{title}, I10: {sum}");
+    assert!(sum.equal_after <= EQUAL_WITHIN, "{title}: the catalogs converged late: {sum}");
     sum
 }
 

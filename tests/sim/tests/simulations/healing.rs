@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use kepler_sim::faults::Fault;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{counts, full_or, run, shrink};
@@ -264,12 +265,17 @@ fn members_that_all_leave_and_wait_for_each_other_are_found() {
     let sound = run(&plan, changing_setup()).violations;
     assert!(sound.is_empty(), "{sound:#?}");
     let _planted = Bugs::from([Bug::AllLeave]).plant();
-    assert!(run(&plan, changing_setup()).violations.iter().any(|violation| violation.invariant == "I17"));
+    assert!(
+        run(&plan, changing_setup())
+            .violations
+            .iter()
+            .any(|violation| violation.invariant == Invariant::SettlesAfterFaults)
+    );
 }
 
 /// The bug breaks one of `invariants` in a seed that passes without it. The `known` seed is tried first. What needs nodes that
 /// differ for minutes, or a healer that stalls, is planted in the machine's own tests.
-fn found(bug: Bug, known: u64, invariants: &[&str], setup: Setup, options: fn(u64) -> Options) {
+fn found(bug: Bug, known: u64, invariants: &[Invariant], setup: Setup, options: fn(u64) -> Options) {
     let run_seed = |seed| run(&Plan::new(options(seed)), setup);
     let seed = breaking_seed([bug], known, invariants, run_seed);
     // The sweeps run the first seeds without a bug.
@@ -280,39 +286,51 @@ fn found(bug: Bug, known: u64, invariants: &[&str], setup: Setup, options: fn(u6
 
 #[test]
 fn planted_bugs_of_rot_are_found() {
-    found(Bug::VouchesUnhashed, 8, &["I8"], rotting_setup(), rotting);
-    found(Bug::SendsUnhashed, 2, &["I2"], rotting_setup(), rotting);
-    found(Bug::QuarantinedIsHeld, 7, &["I5"], rotting_setup(), rotting);
+    found(Bug::VouchesUnhashed, 8, &[Invariant::ReleaseKeepsRedundancy], rotting_setup(), rotting);
+    found(Bug::SendsUnhashed, 2, &[Invariant::SentPiecesAreIntact], rotting_setup(), rotting);
+    found(Bug::QuarantinedIsHeld, 7, &[Invariant::ChunksEndOnOwners], rotting_setup(), rotting);
 }
 
 #[test]
 fn planted_bugs_of_lost_databases_are_found() {
-    found(Bug::LostLogsLive, 0, &["I5"], setup(), forgetful);
-    found(Bug::SuccessorIsDropped, 0, &["I7"], short_setup(), forgetful);
-    found(Bug::RecountsNothing, 2, &["I7"], setup(), forgetful);
+    found(Bug::LostLogsLive, 0, &[Invariant::ChunksEndOnOwners], setup(), forgetful);
+    found(Bug::SuccessorIsDropped, 0, &[Invariant::NeededChunksStay], short_setup(), forgetful);
+    found(Bug::RecountsNothing, 2, &[Invariant::NeededChunksStay], setup(), forgetful);
 }
 
 #[test]
 fn planted_bugs_of_leaving_are_found() {
-    found(Bug::LeavesUndrained, 21, &["I8"], changing_setup(), changing);
-    found(Bug::ReferencesLeftBehind, 0, &["I7"], changing_setup(), changing);
-    found(Bug::BreakerIgnored, 2, &["I20"], changing_setup(), changing);
-    found(Bug::LostIsEnded, 15, &["I7"], changing_setup(), changing);
-    found(Bug::LeavesUnshared, 10, &["I1"], changing_setup(), hasty);
+    found(Bug::LeavesUndrained, 21, &[Invariant::ReleaseKeepsRedundancy], changing_setup(), changing);
+    found(Bug::ReferencesLeftBehind, 0, &[Invariant::NeededChunksStay], changing_setup(), changing);
+    found(Bug::BreakerIgnored, 2, &[Invariant::MassOutageStopsDeletion], changing_setup(), changing);
+    found(Bug::LostIsEnded, 15, &[Invariant::NeededChunksStay], changing_setup(), changing);
+    found(Bug::LeavesUnshared, 10, &[Invariant::AcknowledgedWritesSurvive], changing_setup(), hasty);
 }
 
 #[test]
 fn planted_bugs_of_healing_are_found() {
-    found(Bug::UnseenIsEnded, 0, &["I7"], without_queue(), healing);
-    found(Bug::NoGcGrace, 0, &["I7"], without_queue(), healing);
-    found(Bug::DowntimeCounts, 1, &["I7", "I8"], without_queue(), healing);
-    found(Bug::GraceNotReset, 3, &["I8"], without_queue(), healing);
-    found(Bug::BreakerIgnored, 1, &["I20"], without_queue(), healing);
-    found(Bug::NoRepairDelay, 0, &["I5"], without_queue(), healing);
-    found(Bug::HitWithoutReference, 0, &["I7"], without_queue(), healing);
-    found(Bug::SurplusCounted, 3, &["I8"], without_queue(), healing);
-    found(Bug::CollectWhenCutOff, 1, &["I7"], without_queue(), healing);
-    found(Bug::Bursts, 0, &["I18"], without_queue(), healing);
-    found(Bug::StalePromises, 6, &["I8", "I7"], without_queue(), healing);
-    found(Bug::GraceNotDurable, 3, &["I8"], rotting_setup(), rotting);
+    found(Bug::UnseenIsEnded, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
+    found(Bug::NoGcGrace, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
+    found(
+        Bug::DowntimeCounts,
+        1,
+        &[Invariant::NeededChunksStay, Invariant::ReleaseKeepsRedundancy],
+        without_queue(),
+        healing,
+    );
+    found(Bug::GraceNotReset, 3, &[Invariant::ReleaseKeepsRedundancy], without_queue(), healing);
+    found(Bug::BreakerIgnored, 1, &[Invariant::MassOutageStopsDeletion], without_queue(), healing);
+    found(Bug::NoRepairDelay, 0, &[Invariant::RepairWaitsForDelay], without_queue(), healing);
+    found(Bug::HitWithoutReference, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
+    found(Bug::SurplusCounted, 3, &[Invariant::ReleaseKeepsRedundancy], without_queue(), healing);
+    found(Bug::CollectWhenCutOff, 1, &[Invariant::NeededChunksStay], without_queue(), healing);
+    found(Bug::Bursts, 0, &[Invariant::BandwidthCapHolds], without_queue(), healing);
+    found(
+        Bug::StalePromises,
+        6,
+        &[Invariant::ReleaseKeepsRedundancy, Invariant::NeededChunksStay],
+        without_queue(),
+        healing,
+    );
+    found(Bug::GraceNotDurable, 3, &[Invariant::ReleaseKeepsRedundancy], rotting_setup(), rotting);
 }

@@ -43,7 +43,7 @@ fn detection(seed: u64, n: usize, kills: usize) -> (Vec<Duration>, Net) {
 
 fn report(n: usize, times: &[Duration], net: &Net) {
     println!(
-        "G9 kill to everybody's ring, {n} nodes, {} kills: p50 {:?} p99 {:?} max {:?}; {} events, {:.0} B/s a node",
+        "kill to everybody's ring, {n} nodes, {} kills: p50 {:?} p99 {:?} max {:?}; {} events, {:.0} B/s a node",
         times.len(),
         percentile(times, 50.0),
         percentile(times, 99.0),
@@ -124,7 +124,7 @@ pub fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
                 themselves += starved;
             }
             println!(
-                "G10 a quarter of {n} nodes at {rate} events/s, {} runs of 60 s: {healthy} verdicts on healthy, {themselves} on starved nodes",
+                "a quarter of {n} nodes at {rate} events/s, {} runs of 60 s: {healthy} verdicts on healthy, {themselves} on starved nodes",
                 seeds.end - seeds.start
             );
         }
@@ -158,7 +158,7 @@ fn lossy(seed: u64, n: usize, loss: f64, time: Duration) {
     let (wrong, _) = false_deaths(&net);
     let suspected = net.seen.iter().filter(|s| s.state == State::Suspect).count();
     println!(
-        "G10 {n} nodes, {time:?} at {:.0} % loss: {wrong} wrong verdicts, {suspected} suspicions",
+        "{n} nodes, {time:?} at {:.0} % loss: {wrong} wrong verdicts, {suspected} suspicions",
         loss * 100.0
     );
     assert_eq!(wrong, 0, "seed {seed}");
@@ -202,7 +202,7 @@ fn a_pause_of_2_seconds_never_kills() {
         assert_eq!(dead, 0, "seed {seed}, {n} nodes");
         assert!(net.seen.iter().any(|s| s.state == State::Suspect), "the pauses were noticed");
     }
-    println!("G10 {pauses} pauses of 2 s: 0 verdicts");
+    println!("{pauses} pauses of 2 s: 0 verdicts");
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn a_partition_of_ten_minutes_heals_within_10_seconds() {
         let took = net.run_until(secs(60), |net| net.all_see(State::Alive));
         times.push(took.unwrap_or_else(|| panic!("seed {seed}: not healed")));
     }
-    println!("G18 ten minutes apart, one cluster again after {times:?}");
+    println!("ten minutes apart, one cluster again after {times:?}");
     assert!(times.iter().all(|t| *t <= secs(10)));
 }
 
@@ -511,7 +511,7 @@ fn hostile_datagrams_change_nothing() {
         .filter_map(|h| h.swim.as_ref())
         .map(|s| (s.counters().replayed, s.counters().unopened))
         .fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
-    println!("I19 {injected} hostile datagrams: {unopened} did not open, {replayed} were replays, 0 changes");
+    println!("{injected} hostile datagrams: {unopened} did not open, {replayed} were replays, 0 changes");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_testkit::effort::seeds;
@@ -55,20 +56,20 @@ fn history_and_its_chunks_survive_changes_of_members() {
 
 #[test]
 fn collected_chunks_of_history_are_found() {
-    found(Bug::HistoryCollected, 0, &["I7"], crowded);
+    found(Bug::HistoryCollected, 0, &[Invariant::NeededChunksStay], crowded);
 }
 
 #[test]
 fn a_record_that_an_exchange_leaves_behind_is_found() {
-    found(Bug::PastVersionLeftBehind, 0, &["H1"], crowded);
+    found(Bug::PastVersionLeftBehind, 0, &[Invariant::HistoryIsKept], crowded);
 }
 
 #[test]
 fn a_purged_version_that_returns_is_found() {
-    found(Bug::PurgedReturns, 1, &["H2"], crowded);
+    found(Bug::PurgedReturns, 1, &[Invariant::PurgedStaysPurged], crowded);
 }
 
 #[test]
 fn a_purge_that_a_returning_node_has_missed_is_found() {
-    found(Bug::MissedEndingsIgnored, 2, &["H2"], changing);
+    found(Bug::MissedEndingsIgnored, 2, &[Invariant::PurgedStaysPurged], changing);
 }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use kepler_sim::faults::Fault;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
@@ -103,22 +104,59 @@ fn every_promise_holds_where_replicas_lag() {
 
 #[test]
 fn majorities_counted_over_the_view_are_found() {
-    found(Bug::MajorityOverView, 2, &["I1", "I4", "I6", "I9", "I14", "I21"], runner(crowded));
+    found(
+        Bug::MajorityOverView,
+        2,
+        &[
+            Invariant::AcknowledgedWritesSurvive,
+            Invariant::DurableWhenAcknowledged,
+            Invariant::DeletedStaysDeleted,
+            Invariant::WritesSupersedeWhatTheySaw,
+            Invariant::ReadsNeverGoBack,
+            Invariant::OneConditionalWriteWins,
+        ],
+        runner(crowded),
+    );
 }
 
 #[test]
 fn dots_reused_after_a_lost_database_are_found() {
-    found(Bug::ReuseDots, 0, &["I22", "I9", "I1"], runner(lossy));
+    found(
+        Bug::ReuseDots,
+        0,
+        &[
+            Invariant::DotNamesOneVersion,
+            Invariant::WritesSupersedeWhatTheySaw,
+            Invariant::AcknowledgedWritesSurvive,
+        ],
+        runner(lossy),
+    );
 }
 
 #[test]
 fn a_context_of_the_local_state_alone_is_found() {
-    found(Bug::LocalContextOnly, 18, &["I9", "I6"], runner(lagging));
+    found(
+        Bug::LocalContextOnly,
+        18,
+        &[Invariant::WritesSupersedeWhatTheySaw, Invariant::DeletedStaysDeleted],
+        runner(lagging),
+    );
 }
 
 #[test]
 fn a_tombstone_chosen_as_head_is_found() {
-    found(Bug::TombstoneAsHead, 0, &["I9", "I6", "I14", "I1", "I17"], runner(crowded));
+    found(
+        Bug::TombstoneAsHead,
+        0,
+        &[
+            Invariant::WritesSupersedeWhatTheySaw,
+            Invariant::DeletedStaysDeleted,
+            Invariant::ReadsNeverGoBack,
+            Invariant::AcknowledgedWritesSurvive,
+            Invariant::SettlesAfterFaults,
+        ],
+        runner(crowded),
+    );
 }
 
 /// Three nodes: one is cut off and falls behind; when it is back another one starts on an old copy of
@@ -159,7 +197,15 @@ fn amnesia(seed: u64) -> Plan {
 
 #[test]
 fn a_replica_that_votes_before_it_knows_is_found() {
-    let invariants = ["I1", "I6", "I9", "I10", "I14", "I21", "I4"];
+    let invariants = [
+        Invariant::AcknowledgedWritesSurvive,
+        Invariant::DeletedStaysDeleted,
+        Invariant::WritesSupersedeWhatTheySaw,
+        Invariant::CatalogsConverge,
+        Invariant::ReadsNeverGoBack,
+        Invariant::OneConditionalWriteWins,
+        Invariant::DurableWhenAcknowledged,
+    ];
     let bugs = [Bug::AnswerBeforeReady, Bug::ReadyWithoutNonces, Bug::KeepDatabaseIdWhenBehind];
     let seed = breaking_seed(bugs, 1, &invariants, |seed| run(&amnesia(seed), setup()));
     assert_eq!(run(&amnesia(seed), setup()).violations, [], "seed {seed} fails without the bugs too");
@@ -167,7 +213,7 @@ fn a_replica_that_votes_before_it_knows_is_found() {
 
 #[test]
 fn a_folder_that_is_not_synced_is_found() {
-    found(Bug::NoFolderSync, 0, &["I4"], runner(crowded));
+    found(Bug::NoFolderSync, 0, &[Invariant::DurableWhenAcknowledged], runner(crowded));
 }
 
 /// Half of all messages come twice. (A repeated *vote* does not reach the catalog through the replica,
@@ -180,12 +226,12 @@ fn doubled(seed: u64) -> Options {
 
 #[test]
 fn a_repeated_acknowledgement_of_a_chunk_that_counts_again_is_found() {
-    found(Bug::CountRepeats, 3, &["I4"], runner(doubled));
+    found(Bug::CountRepeats, 3, &[Invariant::DurableWhenAcknowledged], runner(doubled));
 }
 
 #[test]
 fn a_chunk_acknowledged_one_short_is_found() {
-    found(Bug::AckOneShort, 2, &["I4"], runner(crowded));
+    found(Bug::AckOneShort, 2, &[Invariant::DurableWhenAcknowledged], runner(crowded));
 }
 
 /// Files are moved all the time, while databases and disks are lost.
@@ -198,22 +244,32 @@ fn moving(seed: u64) -> Options {
 
 #[test]
 fn a_move_that_ends_the_old_name_before_a_majority_knows_the_new_one_is_found() {
-    found(Bug::TombstoneEarly, 0, &["I1", "I4"], runner(moving));
+    found(
+        Bug::TombstoneEarly,
+        0,
+        &[Invariant::AcknowledgedWritesSurvive, Invariant::DurableWhenAcknowledged],
+        runner(moving),
+    );
 }
 
 #[test]
 fn a_delete_that_follows_a_move_is_found() {
-    found(Bug::DeleteFollowsMove, 0, &["M1"], runner(moving));
+    found(Bug::DeleteFollowsMove, 0, &[Invariant::WritesAreRequested], runner(moving));
 }
 
 #[test]
 fn a_copy_of_a_folder_that_makes_anew_what_was_deleted_is_found() {
-    found(Bug::CopiesAnew, 0, &["I6"], runner(moving));
+    found(Bug::CopiesAnew, 0, &[Invariant::DeletedStaysDeleted], runner(moving));
 }
 
 #[test]
 fn a_move_of_what_a_node_remembers_is_found() {
-    found(Bug::FromMemory, 2, &["I1", "I6", "I14"], runner(moving));
+    found(
+        Bug::FromMemory,
+        2,
+        &[Invariant::AcknowledgedWritesSurvive, Invariant::DeletedStaysDeleted, Invariant::ReadsNeverGoBack],
+        runner(moving),
+    );
 }
 
 #[test]
@@ -229,7 +285,9 @@ fn a_stamp_from_the_wall_clock_is_found() {
         };
         of(1) == of(2)
     };
-    let found = find_seed(Bug::WallClockStamp, 0, 10, |seed| (!ends_alike(seed, true)).then_some("I12"));
+    let found = find_seed(Bug::WallClockStamp, 0, 10, |seed| {
+        (!ends_alike(seed, true)).then_some("the clocks change the trace")
+    });
     assert!(
         (0..=full_or(9, found)).all(|seed| ends_alike(seed, false)),
         "the clocks decide something without it"

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kepler_sim::client::Records;
 use kepler_sim::faults::{Fault, any_wall};
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::rng;
 use kepler_sim::run::{Options, Plan, Report};
@@ -109,7 +110,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found(Bug::CommitsOnce, 161, &["J1"], |seed| run(Records::Invitations, seed));
+    found(Bug::CommitsOnce, 161, &[Invariant::InvitationAdmitsOne], |seed| run(Records::Invitations, seed));
 }
 
 #[test]
@@ -119,7 +120,9 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Bug::SnapshotMissesMoves, 14, &["R5"], |seed| run(Records::Renames, seed));
+    found(Bug::SnapshotMissesMoves, 14, &[Invariant::SnapshotHasRenamedFile], |seed| {
+        run(Records::Renames, seed)
+    });
 }
 
 #[test]
@@ -129,22 +132,24 @@ fn deleting_s3_versions_leaves_the_latest_other_one_current() {
 
 #[test]
 fn a_deleted_s3_version_that_stays_current_is_found() {
-    found(Bug::RepairsOnce, 6, &["V1"], |seed| run(Records::Versions, seed));
+    found(Bug::RepairsOnce, 6, &[Invariant::LatestVersionIsCurrent], |seed| run(Records::Versions, seed));
 }
 
 #[test]
 fn overlapping_folder_jobs_are_found() {
-    found(Bug::JobIgnoresAnnounced, 0, &["F1"], |seed| run(Records::Folders, seed));
+    found(Bug::JobIgnoresAnnounced, 0, &[Invariant::FolderJobsExclude], |seed| run(Records::Folders, seed));
 }
 
 #[test]
 fn an_upload_that_stays_open_is_found() {
-    found(Bug::CompletionLeavesMarker, 0, &["U1"], |seed| run(Records::Uploads, seed));
+    found(Bug::CompletionLeavesMarker, 0, &[Invariant::UploadEndsOnce], |seed| run(Records::Uploads, seed));
 }
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found(Bug::LocksOfHeadOnly, 254, &["L1", "L2"], |seed| run(Records::Locks, seed));
+    found(Bug::LocksOfHeadOnly, 254, &[Invariant::LocksExclude, Invariant::LocksLast], |seed| {
+        run(Records::Locks, seed)
+    });
 }
 
 #[test]
@@ -164,30 +169,30 @@ fn history_keeps_a_locked_version_from_every_purge() {
 
 #[test]
 fn history_dropped_by_a_stale_policy_is_found() {
-    found(Bug::StalePolicy, 4, &["R1"], |seed| run(Records::Policies, seed));
+    found(Bug::StalePolicy, 4, &[Invariant::PolicyProtects], |seed| run(Records::Policies, seed));
 }
 
 #[test]
 fn history_dropped_while_its_snapshot_is_taken_is_found() {
-    found(Bug::SnapshotUnannounced, 0, &["R2"], |seed| run(Records::Snapshots, seed));
+    found(Bug::SnapshotUnannounced, 0, &[Invariant::SnapshotProtects], |seed| run(Records::Snapshots, seed));
 }
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    found(Bug::PurgeUnmarked, 55, &["R3"], |seed| run(Records::ObjectLock, seed));
+    found(Bug::PurgeUnmarked, 55, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_held_after_its_removal_is_found() {
-    found(Bug::HoldOverridesMark, 2, &["R3"], |seed| run(Records::ObjectLock, seed));
+    found(Bug::HoldOverridesMark, 2, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found(Bug::CommitsOnce, 103, &["R3"], |seed| run(Records::ObjectLock, seed));
+    found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_unlocked_by_one_clock_is_found() {
-    found(Bug::OneClockExpires, 2, &["R3"], |seed| run(Records::ObjectLock, seed));
+    found(Bug::OneClockExpires, 2, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
 }

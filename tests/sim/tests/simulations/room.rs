@@ -1,6 +1,7 @@
 //! Machines that are off for long, while the disks are 50 to 95 % full.
 
 use kepler_catalog::roster::recoding::Goal;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::run::LongOutage;
 use kepler_sim::{full_or, rng};
 use kepler_types::planted::{Bug, Bugs};
@@ -36,10 +37,10 @@ fn in_every_shape_the_machines_that_may_be_off_can_be_off() {
 
 #[test]
 fn planted_faults_of_full_disks_are_found() {
-    let faults: [(Bug, &[u64], u64, &str); 3] = [
-        (Bug::RepairFillsDisks, &[100; 3], 74, "R1"),
-        (Bug::RemovedWithoutRoom, &[100; 4], 85, "R2"),
-        (Bug::StandInsEvict, &[100; 3], 95, "R2"),
+    let faults: [(Bug, &[u64], u64, Invariant); 3] = [
+        (Bug::RepairFillsDisks, &[100; 3], 74, Invariant::OutageLeavesRoom),
+        (Bug::RemovedWithoutRoom, &[100; 4], 85, Invariant::RepairEvictsNothing),
+        (Bug::StandInsEvict, &[100; 3], 95, Invariant::RepairEvictsNothing),
     ];
     for (bug, disks, percent, invariant) in faults {
         let outage = LongOutage { seed: 1, disks, goal: Goal::copies(2), off: 1, percent };

@@ -7,6 +7,7 @@ use kepler_api::Durability;
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::client::{Kind, Planned};
 use kepler_sim::faults::Fault;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run;
 use kepler_sim::run::{Options, Plan};
@@ -79,7 +80,7 @@ fn voters_that_are_raised_without_a_joint_majority_are_found() {
         let _planted = Bugs::from([Bug::VotersWithoutJointMajority]).plant();
         broken.extend(run(&plan, setup).violations.into_iter().map(|violation| violation.invariant));
     }
-    assert!(broken.contains(&"I9"), "no stale read was found: {broken:?}");
+    assert!(broken.contains(&Invariant::WritesSupersedeWhatTheySaw), "no stale read was found: {broken:?}");
 }
 
 #[test]
@@ -117,6 +118,10 @@ fn a_returning_member_keeps_the_last_copies_of_moved_files() {
         assert!(sound.is_empty(), "{sound:#?}");
         let _planted = Bugs::from([Bug::DeferredReferencesIgnored]).plant();
         let broken = run(&plan, setup).violations;
-        assert!(broken.iter().any(|violation| ["I5", "I7"].contains(&violation.invariant)), "{broken:#?}");
+        assert!(
+            broken.iter().any(|violation| [Invariant::ChunksEndOnOwners, Invariant::NeededChunksStay]
+                .contains(&violation.invariant)),
+            "{broken:#?}"
+        );
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::full_or;
+use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{ClusterChange, SummaryTrial};
 
@@ -127,7 +128,7 @@ fn newcomers_that_take_themselves_for_filled_are_found() {
     let mut trial = trial(0, &[200; 3], Goal::copies(3));
     trial.setup.searches = false;
     let found = trial.interrupt(ClusterChange::Joins(2), HALF_FILLED).violations;
-    assert!(found.iter().any(|violation| violation.invariant == "S1"), "{found:#?}");
+    assert!(found.iter().any(|violation| violation.invariant == Invariant::SafeIsTrue), "{found:#?}");
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn a_summary_that_always_reassures_is_found() {
         summary.saving.state = SavingState::Works;
     };
     let found = trial(1, &[200; 2], Goal::copies(2)).run(reassure).violations;
-    for invariant in ["S1", "S2"] {
+    for invariant in [Invariant::SafeIsTrue, Invariant::SavingWorksIsTrue] {
         assert!(found.iter().any(|violation| violation.invariant == invariant), "{found:#?}");
     }
 }

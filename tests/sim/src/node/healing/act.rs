@@ -15,6 +15,7 @@ use super::UNLINK_AFTER;
 use super::lanes::{Cause, Sending};
 use super::mend::Mend;
 use crate::client::shared_of;
+use crate::invariants::Invariant;
 use crate::node::Node;
 use crate::node::message::{Question, Reply};
 use crate::node::references::add_deferred;
@@ -152,7 +153,7 @@ impl Node {
                     if let Some(dot) = needs(&chunk.whole()).into_iter().find(|dot| !refers(dot)) {
                         let me = self.seat.id;
                         let why = || format!("{me} takes {chunk} for unreferenced, which {dot} needs");
-                        room.witness.break_if(true, "I7", why);
+                        room.witness.break_if(true, Invariant::NeededChunksStay, why);
                     }
                 }
                 (id, ActionOutcome::Recounted)
@@ -237,8 +238,9 @@ impl Node {
         let good = Bug::VouchesUnhashed.is_planted() || self.hash(room, now, chunk);
         let given = good && room.rows.promise(now, *chunk, dots, vouch.period());
         let rotten = given && !room.is_whole(chunk);
-        room.witness
-            .break_if(rotten, "I8", || format!("{} vouches for {chunk}, which is rotten", self.seat.id));
+        room.witness.break_if(rotten, Invariant::ReleaseKeepsRedundancy, || {
+            format!("{} vouches for {chunk}, which is rotten", self.seat.id)
+        });
         if given {
             room.witness.promised.insert(*chunk, room.witness.uptime);
         }

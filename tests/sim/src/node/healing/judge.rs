@@ -13,6 +13,7 @@ use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use kepler_types::view::State;
 
+use crate::invariants::Invariant;
 use crate::node::Node;
 use crate::node::room::Room;
 use crate::process::{Deleted, Process as _};
@@ -42,7 +43,7 @@ impl Node {
             ring.owners(chunk.key(), roster.copies()).contains(&to)
         };
         let early = owns(&|id| view.ring().contains(id)) && !owns(&on);
-        room.witness.break_if(early, "I5", || {
+        room.witness.break_if(early, Invariant::RepairWaitsForDelay, || {
             let absent: Vec<_> = self.healing.absent.iter().map(|(id, at)| (id, now.since(*at))).collect();
             let ring: Vec<NodeId> = view.ring().nodes().collect();
             format!(
@@ -51,20 +52,22 @@ impl Node {
             )
         });
     }
-    /// I2: what is sent is whole.
+    /// What is sent must be intact.
     pub(in crate::node) fn witness_sent(&self, room: &mut Room, chunk: &ChunkId) {
         let rotten = !room.is_whole(chunk);
-        room.witness.break_if(rotten, "I2", || format!("{} sends {chunk}, which is rotten", self.seat.id));
+        room.witness.break_if(rotten, Invariant::SentPiecesAreIntact, || {
+            format!("{} sends {chunk}, which is rotten", self.seat.id)
+        });
     }
 
-    /// I20, as this node's own view has it.
+    /// Nothing may be deleted while this node's own view has too many dead members.
     fn witness_breaker(&self, room: &mut Room, chunk: &ChunkId) {
         let (Some(view), Some(roster)) = (&self.healing.view, self.replica.council().roster()) else {
             return;
         };
         let is_dead = |id: &&NodeId| view.member(id).is_some_and(|m| m.state == State::Dead);
         let (dead, all) = (roster.members.keys().filter(is_dead).count(), roster.members.len());
-        room.witness.break_if(dead >= 2 && 3 * dead > all, "I20", || {
+        room.witness.break_if(dead >= 2 && 3 * dead > all, Invariant::MassOutageStopsDeletion, || {
             format!("{} deletes {chunk} while {dead} of {all} members are dead", self.seat.id)
         });
     }
@@ -76,7 +79,7 @@ impl Node {
             self.witness_grace(room, claim);
         }
         let age = now.since(claim.asked_at);
-        room.witness.break_if(age >= PROMISE_VALID, "I8", || {
+        room.witness.break_if(age >= PROMISE_VALID, Invariant::ReleaseKeepsRedundancy, || {
             format!("{} released {} against promises it asked for {age:?} ago", self.seat.id, claim.chunk)
         });
         self.deleted(room, &claim.chunk, false);
@@ -89,13 +92,15 @@ impl Node {
         let grace = if self.departure.is_leaving() { Duration::ZERO } else { grace };
         let witness = &mut room.witness;
         let waited = witness.surplus.get(&claim.chunk).map(|(since, _)| witness.uptime - *since);
-        witness.break_if(waited.is_none_or(|waited| waited < grace), "I8", || {
-            format!("{me} released {} after {waited:?} of its grace", claim.chunk)
-        });
+        witness.break_if(
+            waited.is_none_or(|waited| waited < grace),
+            Invariant::ReleaseKeepsRedundancy,
+            || format!("{me} released {} after {waited:?} of its grace", claim.chunk),
+        );
         let uptime = witness.uptime;
         let died = |id: &NodeId| witness.deaths.get(id).is_some_and(|at| uptime - *at < grace);
         let died: Vec<NodeId> = claim.owners.iter().filter(|id| died(id)).copied().collect();
-        witness.break_if(!died.is_empty(), "I8", || {
+        witness.break_if(!died.is_empty(), Invariant::ReleaseKeepsRedundancy, || {
             format!("{me} released {} within its grace after the death of {died:?}", claim.chunk)
         });
     }
@@ -110,11 +115,11 @@ impl Node {
         let me = self.seat.id;
         let witness = &mut room.witness;
         let waited = witness.unreferenced.get(chunk).map(|since| witness.uptime - *since);
-        witness.break_if(waited.is_none_or(|waited| waited < grace), "I7", || {
+        witness.break_if(waited.is_none_or(|waited| waited < grace), Invariant::NeededChunksStay, || {
             format!("{me} collected {chunk} after {waited:?} of its grace")
         });
         let standing = self.replica.council().standing();
-        witness.break_if(standing.is_err(), "I7", || {
+        witness.break_if(standing.is_err(), Invariant::NeededChunksStay, || {
             format!("{me} collected {chunk} with its catalog not ready: {standing:?}")
         });
         self.deleted(room, chunk, true);
@@ -125,9 +130,11 @@ impl Node {
         let replicas = self.copies_elsewhere();
         let witness = &mut room.witness;
         let promised = witness.promised.get(chunk).map(|at| witness.uptime - *at);
-        witness.break_if(promised.is_some_and(|age| age < PROMISE), "I8", || {
-            format!("{} deletes {chunk}, which it promised to keep {promised:?} ago", self.seat.id)
-        });
+        witness.break_if(
+            promised.is_some_and(|age| age < PROMISE),
+            Invariant::ReleaseKeepsRedundancy,
+            || format!("{} deletes {chunk}, which it promised to keep {promised:?} ago", self.seat.id),
+        );
         room.witness.deleted.push(Deleted { chunk: *chunk, dots, collected, replicas });
     }
 

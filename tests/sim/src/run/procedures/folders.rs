@@ -1,10 +1,4 @@
 //! Folder jobs beside clients that write and delete the same files.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | F1 | jobs that overlap do not run at the same time |
-//! | F2 | a job deletes, moves or replaces only what existed when it began |
-//! | F3 | a job that has begun is finished by some node, and leaves nothing behind without reporting it |
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +19,7 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
 use super::Host;
-use crate::invariants::Violation;
+use crate::invariants::{Invariant, Violation};
 use crate::process::{Durable as _, Process};
 use crate::run::Run;
 
@@ -188,7 +182,10 @@ impl<P: Process> Run<P> {
             request.has_begun = true;
             // Another node may have finished it while this one was paused.
             if let Some(rival) = rival.filter(|_| !request.is_ending) {
-                run.violated("F1", format!("{:?} began beside {rival:?}", job.work()));
+                run.violated(
+                    Invariant::FolderJobsExclude,
+                    format!("{:?} began beside {rival:?}", job.work()),
+                );
             }
             run.pump_job(host, name, &Rc::new(RefCell::new(Some(*job))));
         });
@@ -249,7 +246,10 @@ impl<P: Process> Run<P> {
         let seen_at = self.request(job).seen_at;
         let is_newer = |dot: &Dot| self.ledger.stored_at.get(dot).is_some_and(|at| *at > seen_at);
         if let Some(dot) = touched.into_iter().flatten().find(is_newer) {
-            self.violated("F2", format!("{job} ends {dot}, which was written after it began"));
+            self.violated(
+                Invariant::FolderJobSparesNewFiles,
+                format!("{job} ends {dot}, which was written after it began"),
+            );
         }
     }
 
@@ -291,7 +291,10 @@ impl<P: Process> Run<P> {
             |version: &Version| !version.is_tombstone() && version.name.as_str().starts_with(&prefix);
         while let Some(job) = self.world.nodes.iter().flat_map(|node| node.durable.survivors()).find(is_job) {
             if self.now() >= deadline {
-                return Err(self.violation("F3", format!("no node finishes {:?}", self.described(&job))));
+                return Err(self.violation(
+                    Invariant::FolderJobFinishes,
+                    format!("no node finishes {:?}", self.described(&job)),
+                ));
             }
             self.advance(Duration::from_secs(1));
         }
@@ -311,7 +314,10 @@ impl<P: Process> Run<P> {
                     && file.name.as_str().starts_with(job.work.from().as_str())
             };
             if let Some(job) = observed.jobs.values().find(should_have_taken) {
-                self.violated("F3", format!("{:?} left {} ({}) behind", job.work, file.name, file.dot));
+                self.violated(
+                    Invariant::FolderJobFinishes,
+                    format!("{:?} left {} ({}) behind", job.work, file.name, file.dot),
+                );
             }
         }
     }

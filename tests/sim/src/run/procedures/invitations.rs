@@ -1,10 +1,4 @@
 //! Machines that present one invitation, and devices that present one sign-in code, through several nodes.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | J1 | an invitation admits at most one machine, and none after it was revoked |
-//! | J2 | a sign-in code gives at most one key |
-//! | J3 | a share link that was bound to a file is never bound to another |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,6 +19,7 @@ use kepler_types::version::{Version, head};
 
 use super::Host;
 use crate::client::name_of;
+use crate::invariants::Invariant;
 use crate::process::Process;
 use crate::run::Run;
 
@@ -63,7 +58,7 @@ impl<P: Process> Run<P> {
         if self.procedures.random.u8(..10) == 0 {
             return self.drive(host, revoke(digest.clone(), node), move |run, was_open| {
                 if let Ok(true) = was_open {
-                    run.used_up("J1", digest, None);
+                    run.used_up(Invariant::InvitationAdmitsOne, digest, None);
                 }
             });
         }
@@ -80,7 +75,7 @@ impl<P: Process> Run<P> {
         };
         self.drive(host, spend(request, UnixMillis(0), |_| NameUse::Free), move |run, answer| {
             if let Ok(Ok(_)) = answer {
-                run.used_up("J1", digest, Some(machine));
+                run.used_up(Invariant::InvitationAdmitsOne, digest, Some(machine));
             }
         });
     }
@@ -130,7 +125,7 @@ impl<P: Process> Run<P> {
         let StoredRecord { key, value, .. } =
             StoredRecord::<Key>::decode(&self.described(link), Vec::new()).expect("a link");
         let file = value.targets.and_then(|targets| targets.values().next()?.parse().ok());
-        self.used_up("J3", key.to_string(), file);
+        self.used_up(Invariant::LinkKeepsItsFile, key.to_string(), file);
     }
 
     /// Checks the records that exist in the end.
@@ -167,12 +162,12 @@ impl<P: Process> Run<P> {
         let id = code.key.to_string();
         self.drive(host, spend_sign_in(code), move |run, has_key| {
             if let Ok(true) = has_key {
-                run.used_up("J2", id, Some(device));
+                run.used_up(Invariant::CodeGivesOneKey, id, Some(device));
             }
         });
     }
 
-    fn used_up(&mut self, invariant: &'static str, secret: String, by: Option<u8>) {
+    fn used_up(&mut self, invariant: Invariant, secret: String, by: Option<u8>) {
         self.procedures.succeeded += 1;
         let first = *self.procedures.invitations.0.entry(secret.clone()).or_insert(by);
         if first != by {

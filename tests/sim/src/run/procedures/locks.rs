@@ -1,10 +1,5 @@
 //! Clients that lock and unlock the files of a folder through all nodes. Locks expire by the wall clock, so these runs
 //! need clocks that agree.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | L1 | conflicting locks are never held at the same time |
-//! | L2 | a granted lock stands until it is released or expires |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +9,7 @@ use kepler_records::lock::{Lock, top_of};
 use kepler_types::time::UnixMillis;
 
 use super::Host;
+use crate::invariants::Invariant;
 use crate::process::Process;
 use crate::run::Run;
 
@@ -69,7 +65,7 @@ impl<P: Process> Run<P> {
         let is_rival =
             |other: &&Lock| self.stands(other) && self.stands(&lock) && other.conflicts_with(&lock);
         if let Some(other) = self.procedures.locks.0.values().find(is_rival) {
-            self.violated("L1", format!("{lock:?} was granted beside {other:?}"));
+            self.violated(Invariant::LocksExclude, format!("{lock:?} was granted beside {other:?}"));
         }
         self.procedures.locks.0.insert(lock.token.clone(), lock.clone());
         self.on_any_node(LIFETIME, move |run, host| {
@@ -78,7 +74,7 @@ impl<P: Process> Run<P> {
             let top = top_of(&lock.path).to_owned();
             run.update_locks(host, &top, vec![release], move |run, result| {
                 if result == Ok(None) && run.stands(&lock) {
-                    run.violated("L2", format!("{lock:?} was gone before it was released"));
+                    run.violated(Invariant::LocksLast, format!("{lock:?} was gone before it was released"));
                 }
             });
         });

@@ -1,10 +1,6 @@
 //! History beside the ordinary clients: it is turned on, and random nodes purge some of their records.
 //!
-//! - H1: a ready node that has seen an acknowledged version holds it or its record, unless a purge has named it.
-//! - H2: a ready node that has seen a purge holds none of its records.
-//! - H3: in the end all nodes hold the same records.
-//!
-//! The chunks of these records are judged like those of live versions (I5, I7).
+//! The chunks of these records are judged like those of live versions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,10 +10,11 @@ use kepler_types::version::{Dot, Version};
 
 use super::Run;
 use crate::client::name_of;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Answer, Ask, Durable as _, Process};
 
-/// The mean time between purges, and between checks of H1 and H2.
+/// The mean time between purges, and between checks of the records.
 const PURGE_EVERY: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
@@ -70,7 +67,7 @@ impl<P: Process> Run<P> {
         self.send(place, self.procedures.last, ask);
     }
 
-    /// H1 and H2.
+    /// Checks that each ready node holds the records that it should, and no purged one.
     fn check_records(&mut self) {
         let acknowledged = self.clients.acknowledged.iter().map(|(_, version, _)| version);
         let kept: Vec<Dot> = acknowledged
@@ -88,11 +85,17 @@ impl<P: Process> Run<P> {
             if let Some(dot) =
                 kept.iter().find(|dot| seen.contains(dot) && !past.contains(dot) && !live.contains(dot))
             {
-                broken.push(("H1", format!("{} has seen {dot} and has no record of it", node.id)));
+                broken.push((
+                    Invariant::HistoryIsKept,
+                    format!("{} has seen {dot} and has no record of it", node.id),
+                ));
             }
             let purges = self.procedures.past.done.iter().filter(|(ending, _)| seen.contains(ending));
             if let Some(dot) = purges.flat_map(|(_, dots)| dots).find(|dot| past.contains(dot)) {
-                broken.push(("H2", format!("{} has seen the purge of {dot} and holds its record", node.id)));
+                broken.push((
+                    Invariant::PurgedStaysPurged,
+                    format!("{} has seen the purge of {dot} and holds its record", node.id),
+                ));
             }
         }
         for (invariant, detail) in broken {
@@ -102,7 +105,7 @@ impl<P: Process> Run<P> {
         }
     }
 
-    /// H1 to H3, once the catalogs are equal.
+    /// Checks the records of all nodes, once the catalogs are equal.
     pub(in crate::run) fn judge_history(&mut self) {
         self.check_records();
         // Only the review tells a member of a concurrent successor whose own record was purged before it came.
@@ -115,7 +118,7 @@ impl<P: Process> Run<P> {
                 only_here.chain(theirs.iter().filter(|record| !first.contains(record))).next()
             {
                 let detail = format!("n0 and {} differ in {record:?}", node.id);
-                self.ledger.violations.push(self.violation("H3", detail));
+                self.ledger.violations.push(self.violation(Invariant::HistoryConverges, detail));
             }
         }
     }

@@ -1,9 +1,4 @@
 //! A client renames a file again and again, while other nodes read its names and take snapshots of its folder.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | R5 | a file that existed throughout a snapshot is in it |
-//! | R6 | a restore that succeeds leaves that file in the folder |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,6 +19,7 @@ use kepler_types::record::EncodedRecord;
 use kepler_types::version::Version;
 
 use super::Host;
+use crate::invariants::Invariant;
 use crate::process::Process;
 use crate::run::Run;
 
@@ -86,7 +82,10 @@ impl<P: Process> Run<P> {
             let Some(seen) = snapshot.ok().and_then(|snapshot| snapshot.seen) else { return };
             run.procedures.succeeded += 1;
             if !run.has_file(&folder, &seen) {
-                run.violated("R5", format!("snapshot {number} of {folder} has its file under no name"));
+                run.violated(
+                    Invariant::SnapshotHasRenamedFile,
+                    format!("snapshot {number} of {folder} has its file under no name"),
+                );
             }
             if number == 0 {
                 run.on_any_node(Duration::from_secs(2), move |run, host| run.restore(host, folder, seen));
@@ -127,7 +126,10 @@ impl<P: Process> Run<P> {
     pub(super) fn judge_restores(&mut self, files: &[Version]) {
         for folder in std::mem::take(&mut self.procedures.renames.0) {
             if !files.iter().any(|file| folder.contains(file.name.as_str())) {
-                self.violated("R6", format!("{folder} is empty after its restore"));
+                self.violated(
+                    Invariant::RestoreKeepsRenamedFile,
+                    format!("{folder} is empty after its restore"),
+                );
             }
         }
     }

@@ -1,14 +1,7 @@
 //! Clients that protect versions by policies, snapshots and object lock, while every node sweeps and others purge. Whatever is
 //! not protected ends at once.
 //!
-//! | invariant | holds |
-//! | --- | --- |
-//! | R1 | a version that is superseded after its folder got a policy is kept |
-//! | R2 | a snapshot has the writes that were acknowledged before it, and its versions are kept |
-//! | R3 | a version is kept once its hold or retention is acknowledged |
-//! | R4 | a version whose purge was acknowledged is gone in the end |
-//!
-//! A version is kept if no procedure tries to end it and all nodes have it in the end. Its chunks are judged by I5 and I7.
+//! A version is kept if no procedure tries to end it and all nodes have it in the end. Its chunks are judged like all others.
 //! Policies and retentions last a day, so none ends during a run unless a majority of the clocks is wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +26,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 
 use super::Host;
+use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Durable as _, Process};
 use crate::run::Run;
@@ -44,7 +38,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(super) struct Observed {
     /// The versions that must be kept, each with the invariant that says so.
-    kept: BTreeMap<Dot, &'static str>,
+    kept: BTreeMap<Dot, Invariant>,
     purged: BTreeSet<Dot>,
 }
 
@@ -65,7 +59,7 @@ impl<P: Process> Run<P> {
                 if result.is_err() {
                     return;
                 }
-                run.promise(first, "R1");
+                run.promise(first, Invariant::PolicyProtects);
                 let mut nodes = run.world.nodes.iter();
                 match nodes.position(|node| node.durable.known().iter().all(|v| v.name != record)) {
                     Some(place) => run.overwrite_once_back(place, name),
@@ -85,9 +79,14 @@ impl<P: Process> Run<P> {
             run.drive(host, snapshot::create(id, None), move |run, result| {
                 let Some(seen) = result.ok().and_then(|snapshot| snapshot.seen) else { return };
                 if !seen.contains(&first) {
-                    run.violated("R2", format!("the snapshot of {name} lacks {first}"));
+                    run.violated(
+                        Invariant::SnapshotProtects,
+                        format!("the snapshot of {name} lacks {first}"),
+                    );
                 }
-                run.current_under(&name, &seen).into_iter().for_each(|dot| run.promise(dot, "R2"));
+                run.current_under(&name, &seen)
+                    .into_iter()
+                    .for_each(|dot| run.promise(dot, Invariant::SnapshotProtects));
             });
         });
     }
@@ -128,7 +127,7 @@ impl<P: Process> Run<P> {
         let identity = key.identity;
         self.drive(host, object_lock::edit(key, Protection::default(), edit), move |run, result| {
             if result.is_ok() {
-                run.promise(identity, "R3");
+                run.promise(identity, Invariant::ObjectLockProtects);
             }
         });
     }
@@ -205,7 +204,7 @@ impl<P: Process> Run<P> {
         versions().filter(is_current).map(|v| v.dot).collect()
     }
 
-    fn promise(&mut self, dot: Dot, invariant: &'static str) {
+    fn promise(&mut self, dot: Dot, invariant: Invariant) {
         self.procedures.succeeded += 1;
         self.procedures.retention.kept.insert(dot, invariant);
     }
@@ -229,7 +228,9 @@ impl<P: Process> Run<P> {
                 }
             }
             let returned = self.procedures.retention.purged.intersection(&held);
-            broken.extend(returned.map(|dot| ("R4", format!("{dot} was purged, and {} has it", node.id))));
+            broken.extend(returned.map(|dot| {
+                (Invariant::PurgedStaysPurged, format!("{dot} was purged, and {} has it", node.id))
+            }));
         }
         broken.into_iter().for_each(|(invariant, detail)| self.violated(invariant, detail));
     }

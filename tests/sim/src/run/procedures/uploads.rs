@@ -1,10 +1,4 @@
 //! Clients that complete and abort one multipart upload through several nodes at once.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | U1 | of all completions and aborts of an upload, at most one succeeds, and none succeeds after one of the other kind |
-//! | U2 | in the end the name has a file: the old one, or that of a completion which succeeded or got no answer |
-//! | U3 | once an upload has ended, the cleanup deletes its parts, and never before |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,6 +17,7 @@ use kepler_types::version::Version;
 
 use super::Host;
 use super::calls::Error;
+use crate::invariants::Invariant;
 use crate::process::Process;
 use crate::run::Run;
 
@@ -94,7 +89,10 @@ impl<P: Process> Run<P> {
                 let Answers { written, aborted, unanswered_aborts, unanswered_completions, .. } =
                     *run.answers(id);
                 if written + aborted + unanswered_aborts + unanswered_completions == 0 {
-                    run.violated("U3", format!("upload {id} is open, and loses {part}"));
+                    run.violated(
+                        Invariant::PartsEndWithUpload,
+                        format!("upload {id} is open, and loses {part}"),
+                    );
                 }
                 run.perform(host, Call::delete(part), |_, _| {});
             }
@@ -115,7 +113,10 @@ impl<P: Process> Run<P> {
             self.answers(id).unanswered_aborts += 1;
             return self.drive(host, abort(id), move |run, result| {
                 if result.is_ok() && before.completed > 0 {
-                    run.violated("U1", format!("upload {id} was aborted after {before:?}"));
+                    run.violated(
+                        Invariant::UploadEndsOnce,
+                        format!("upload {id} was aborted after {before:?}"),
+                    );
                 }
                 run.answers(id).aborted += u32::from(result.is_ok());
                 run.answers(id).unanswered_aborts -= u32::from(!matches!(result, Err(Error::Call(_))));
@@ -126,7 +127,10 @@ impl<P: Process> Run<P> {
         self.answers(id).unanswered_completions += 1;
         self.drive(host, complete(id, request), move |run, result| {
             if result.is_ok() && before.aborted > 0 {
-                run.violated("U1", format!("upload {id} was completed after {before:?}"));
+                run.violated(
+                    Invariant::UploadEndsOnce,
+                    format!("upload {id} was completed after {before:?}"),
+                );
             }
             let wrote = matches!(result, Ok(CompletedUpload { is_repeated: false, .. }));
             run.answers(id).completed += u32::from(result.is_ok());
@@ -144,7 +148,10 @@ impl<P: Process> Run<P> {
     pub(super) fn judge_uploads(&mut self, files: &[Version]) {
         for (id, answers) in std::mem::take(&mut self.procedures.uploads.0) {
             if answers.written + answers.aborted > 1 {
-                self.violated("U1", format!("upload {id} ended more than once: {answers:?}"));
+                self.violated(
+                    Invariant::UploadEndsOnce,
+                    format!("upload {id} ended more than once: {answers:?}"),
+                );
             }
             let is_new = |file: &&Version| {
                 self.described(file)
@@ -156,11 +163,17 @@ impl<P: Process> Run<P> {
             let expected = usize::from(answers.completed > 0)
                 ..=(answers.written + answers.unanswered_completions) as usize;
             if !expected.contains(&new.len()) || new.len() + old.len() == 0 {
-                self.violated("U2", format!("upload {id} leaves {new:?} and {old:?} after {answers:?}"));
+                self.violated(
+                    Invariant::UploadLeavesFile,
+                    format!("upload {id} leaves {new:?} and {old:?} after {answers:?}"),
+                );
             }
             let has = |name: Name| files.iter().any(|file| file.name == name);
             if has(id.part(1)) && !has(id.marker()) {
-                self.violated("U3", format!("upload {id} has ended, and keeps its part"));
+                self.violated(
+                    Invariant::PartsEndWithUpload,
+                    format!("upload {id} has ended, and keeps its part"),
+                );
             }
         }
     }

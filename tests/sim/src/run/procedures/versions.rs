@@ -1,8 +1,4 @@
 //! Clients that delete the latest S3 versions of one object through several nodes at once.
-//!
-//! | invariant | holds |
-//! | --- | --- |
-//! | V1 | once all deletions have succeeded, or the sweep has repaired the name, its head is the latest version that is left |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +12,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version, head};
 
 use super::Host;
+use crate::invariants::Invariant;
 use crate::process::Process;
 use crate::run::Run;
 
@@ -73,7 +70,10 @@ impl<P: Process> Run<P> {
             move |run, found| {
                 let Ok(mut found) = found else { return };
                 let Some(entry) = found.pop().flatten() else {
-                    return run.violated("V1", format!("{name} lacks its version {dot}"));
+                    return run.violated(
+                        Invariant::LatestVersionIsCurrent,
+                        format!("{name} lacks its version {dot}"),
+                    );
                 };
                 run.drive(host, removal::mark(name.clone(), &entry, false), move |run, marked| {
                     run.drive(host, removal::repair(name.clone(), VERSIONING), move |run, repaired| {
@@ -110,7 +110,10 @@ impl<P: Process> Run<P> {
             if current.is_none_or(|dot| object.deleted.contains(&dot))
                 || !newer.all(|dot| object.attempted.contains(dot))
             {
-                self.violated("V1", format!("{name} shows {current:?} after {object:?}"));
+                self.violated(
+                    Invariant::LatestVersionIsCurrent,
+                    format!("{name} shows {current:?} after {object:?}"),
+                );
             }
         }
     }
