@@ -235,6 +235,10 @@ kinds! {
     LAGGING = "lagging";
     /// A member could not copy its database to a disk.
     DATABASE_COPY = "database-copy";
+    /// A member was restored to an earlier state, and no other member has its later files.
+    DATABASE_RESTORED = "database-restored";
+    /// A member's disk has a copy of its database with changes that it lacks.
+    NEWER_DATABASE_COPY = "newer-database-copy";
     /// A member has adopted the disk of a lost one.
     ADOPTED_DISK = "adopted-disk";
     /// A member cannot read its catalog.

@@ -186,6 +186,8 @@ pub enum MachineState {
     Running,
     /// It answers, but is not admitted or up to date yet.
     Starting,
+    /// Its database was restored or lost, and too few other machines are left to readmit it.
+    Restored,
     /// It hands its data to the others.
     Leaving,
     /// Its node was stopped on request, and has said so.

@@ -21,6 +21,7 @@ mod copies;
 mod disks;
 mod filling;
 mod hosts;
+mod lost_majority;
 mod margin;
 mod network;
 mod onsets;
@@ -44,6 +45,7 @@ use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
+use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
 pub use self::summary::{SummaryFacts, summarize};
@@ -345,8 +347,7 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
     let members = roster.members.len();
     // Members with an unset clock come back by themselves: advising to forget them would destroy replicas.
     let awaited = nodes.iter().filter(|n| n.clock_unset && silent.contains(&n.node)).count();
-    if members - silent.len() + awaited <= members / 2 && recovery::replaced_majority(facts, nodes).is_none()
-    {
+    if members - silent.len() + awaited <= members / 2 && LostMajority::find(facts.roster, nodes).is_none() {
         let text = format!(
             "{} of the {} of the roster {is} unreachable or {} lost their disks ({}): without a \
              majority no node can join and none is removed automatically",

@@ -17,7 +17,9 @@ use kepler_catalog::roster::Roster;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
+use minicbor::{Decode, Encode};
 
 /// For how much running time after a loss a hold also takes the chunks that turn up, such as by the scan of a disk.
 pub const HOLD_OPEN_FOR: Duration = Duration::from_secs(86_400);
@@ -36,6 +38,15 @@ pub struct Evidence {
 pub struct RestoredDatabase {
     /// The id under which it was in the roster, if it was.
     pub database: Option<DatabaseId>,
+}
+
+/// A restore that the other members have not made up for, so that later files may have lost their names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct RestoreReport {
+    /// When the newest database copy was made that the node has merged, if it has merged one.
+    #[n(0)]
+    pub merged_until: Option<UnixMillis>,
 }
 
 /// The action that the [`Evidence`] requires.
@@ -64,6 +75,12 @@ impl Evidence {
             None if roster.losses() < losses => Verdict::Dismiss,
             None => Verdict::Wait,
         }
+    }
+
+    /// Whether `roster` goes on with a database of `me` that was restored, instead of replacing it.
+    pub fn is_restored_in(&self, roster: &Roster, me: &NodeId) -> bool {
+        let restored = self.restored.and_then(|old| old.database);
+        roster.members.get(me).is_some_and(|entry| Some(entry.database) == restored)
     }
 }
 

@@ -25,6 +25,7 @@ export const HEALTH_STYLES: Record<HealthWord, StateStyle> = {
 
 export const MACHINE_STYLES: Record<MachinePresence['state'], StateStyle> = {
 	running: { word: 'running', tone: 'good', icon: 'check' },
+	restored: { word: 'restored', tone: 'bad', icon: 'warn' },
 	starting: { word: 'starting', tone: 'info', icon: 'arrow' },
 	leaving: { word: 'leaving', tone: 'info', icon: 'wait' },
 	'switched-off': { word: 'switched off', tone: 'plain', icon: 'moon' },

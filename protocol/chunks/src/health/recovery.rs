@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{
-    Adopted, DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Standing,
-};
+use kepler_api::{Adopted, DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, listed, no_majority, note, verb};
+use super::lost_majority::LostMajority;
+use super::{Facts, Findings, count, listed, note};
 use crate::unclaimed;
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
-    findings.extend(replaced_majority(facts, nodes));
-    unclaimed_chunks(nodes, findings);
+    findings.extend(LostMajority::find(facts.roster, nodes).map(|lost| lost.problem(facts.roster)));
+    restores(facts, findings);
+    unclaimed_chunks(facts, nodes, findings);
     let blocked: BTreeSet<NodeId> = nodes.iter().filter(|n| n.is_recount_blocked).map(|n| n.node).collect();
     if !blocked.is_empty() {
         let text = format!(
@@ -32,57 +32,33 @@ pub(super) fn cause(node: &NodeHealth) -> String {
     why.map(|why| format!(": {why}")).unwrap_or_default()
 }
 
-/// The problem and its remedy if members run without their registered databases, and too few others are left to readmit them.
-///
-/// It uses each member's own report from this health query, and the newest roster that any of them holds.
-pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Option<HealthProblem> {
-    let standings = || nodes.iter().filter_map(|node| Some((node.node, node.standing.as_ref()?)));
-    let newest = standings().map(|(_, standing)| standing.roster).max()?;
-    let is_current = |standing: &Standing| standing.is_registered && standing.roster == newest;
-    let (survivor, standing) = standings().find(|(_, standing)| is_current(standing))?;
-    let answer_of = |id: &NodeId| nodes.iter().find(|node| node.node == *id && node.answered);
-    let is_replaced = |id: &NodeId| {
-        // An earlier release does not report its standing, so the survivor's word counts.
-        let by_survivor = standing.lost.contains(id);
-        answer_of(id).is_some_and(|node| node.standing.as_ref().map_or(by_survivor, |own| !own.is_registered))
-    };
-    let is_silent = |id: &NodeId| answer_of(id).is_none();
-    let lost: BTreeSet<NodeId> = match facts.roster.filter(|roster| roster.number == newest) {
-        Some(roster) => {
-            let members = roster.members.keys().copied();
-            let lost: BTreeSet<NodeId> = members.filter(|id| is_replaced(id) || is_silent(id)).collect();
-            Some(lost).filter(|lost| roster.members.len() - lost.len() <= roster.members.len() / 2)?
+/// Reports the members that were restored while no other member had their later files.
+fn restores(facts: &Facts<'_>, findings: &mut Findings) {
+    for (node, condition) in facts.conditions {
+        if let Some(path) = &condition.newer_database_copy {
+            let text = format!("{node} lacks changes that its database copy {path} has");
+            let remedy = format!(
+                "Restart {node}, which merges them. If that fails, its log says why, and `kepler-node export` reads the \
+                 files from that disk"
+            );
+            let problem = HealthProblem::new(ProblemKind::NEWER_DATABASE_COPY, HealthStatus::Degraded, text);
+            findings.push(problem.on(*node).remedy(remedy));
         }
-        None if standing.lost.iter().all(|id| is_replaced(id) || is_silent(id)) => {
-            standing.lost.iter().copied().collect()
-        }
-        None => return None,
-    };
-    let (replaced, silent): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
-        lost.iter().copied().partition(is_replaced);
-    // A member with an unset clock comes back by itself.
-    if replaced.is_empty() || nodes.iter().any(|node| node.clock_unset && silent.contains(&node.node)) {
-        return None;
+        let Some(restore) = condition.restore else { continue };
+        let text = match restore.merged_until {
+            Some(time) => format!(
+                "{node} was restored to an earlier state, and has recovered the changes up to {time} from its database \
+                 copy. Files that were saved after that have no names"
+            ),
+            None => {
+                format!("{node} was restored to an earlier state. Files that were saved later have no names")
+            }
+        };
+        let remedy = "What is left of them is kept. Save it with `kepler-node export --unnamed`, or restore them from a \
+                      backup: see \"Machines were restored\" in docs/guide/RECOVERY.md";
+        let problem = HealthProblem::new(ProblemKind::DATABASE_RESTORED, HealthStatus::Degraded, text);
+        findings.push(problem.on(*node).remedy(remedy));
     }
-    let first = match silent.is_empty() {
-        true => "If a data disk is only unmounted, mount it and restart its node. Otherwise".to_owned(),
-        false => format!(
-            "Start {}. Only if {} permanently lost,",
-            listed(&silent),
-            verb(silent.len() as u64, "its disk is", "their disks are")
-        ),
-    };
-    let text = format!(
-        "{} {} a lost or restored database, and no majority is left to readmit {}",
-        listed(&replaced),
-        verb(replaced.len() as u64, "has", "have"),
-        verb(replaced.len() as u64, "it", "them"),
-    );
-    let lost = lost.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" ");
-    Some(
-        no_majority(text)
-            .remedy(format!("{first} run this on {survivor}: kepler cluster forget --lost {lost}")),
-    )
 }
 
 /// Reports what a disk keeps for a recovery: a database copy that failed, and the folder `adopted/`.
@@ -121,12 +97,20 @@ pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bo
     findings.push(adopted.on_part(node, path));
 }
 
-fn unclaimed_chunks(nodes: &[NodeHealth], findings: &mut Findings) {
+fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let plan = unclaimed::plan(nodes);
     let is_counting = nodes.iter().flat_map(|node| &node.unclaimed).any(|report| report.counting);
     let amount =
         format!("{} in {}", ByteSize(plan.bytes), count(plan.chunks, "copy or shard|copies and shards"));
+    let is_restored =
+        facts.conditions.values().any(|it| it.restore.is_some() || it.newer_database_copy.is_some());
     match plan.refusal {
+        // These chunks are probably files that the owner still wants, so a release is not mentioned.
+        _ if is_restored && plan.chunks > 0 => {
+            findings
+                .push(note(ProblemKind::UNCLAIMED_CHUNKS, format!("{amount} that no file names are kept")));
+        }
+        _ if is_restored => {}
         None if plan.chunks > 0 => {
             let text = format!(
                 "{amount} that no file names are kept, because they may be all that is left of files that were lost with \

@@ -7,6 +7,7 @@ use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
 use crate::replicator::FillStage;
+use crate::unclaimed::RestoreReport;
 
 /// The facts that releases before 0.5.0 have no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -40,6 +41,12 @@ pub struct NodeCondition {
     /// Where its settings are changed.
     #[n(8)]
     pub settings_source: Option<SettingsSource>,
+    /// Set while it keeps chunks because its database was restored.
+    #[n(9)]
+    pub restore: Option<RestoreReport>,
+    /// The path of a copy of its database that has changes which it has not merged.
+    #[n(10)]
+    pub newer_database_copy: Option<String>,
 }
 
 impl NodeCondition {
@@ -125,6 +132,11 @@ mod tests {
                 ..NodeCondition::default()
             },
             NodeCondition { clock_jump_ms: Some(1), ..NodeCondition::default() },
+            NodeCondition {
+                restore: Some(RestoreReport { merged_until: Some(kepler_types::time::UnixMillis(1)) }),
+                newer_database_copy: Some("a".to_owned()),
+                ..NodeCondition::default()
+            },
         ];
         let kind = |condition: &NodeCondition| format!("{condition:?}");
         let write = |condition: &NodeCondition| minicbor::to_vec(condition).unwrap();

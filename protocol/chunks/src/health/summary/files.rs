@@ -4,6 +4,8 @@
 //! margin proves nothing once as many machines are away as a write waits for. For machines that are still being filled,
 //! see [`filling`].
 
+use std::collections::BTreeSet;
+
 use kepler_api::FilesState::{OneCopy, Safe, Unavailable, Unknown};
 use kepler_api::SummaryTone::{Bad, Good, Note, Warn};
 use kepler_api::{FilesAnswer, Health, HealthStatus, ProblemKind};
@@ -12,8 +14,8 @@ use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
-use crate::health::filling;
 use crate::health::margin::is_coded;
+use crate::health::{filling, verb};
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
     let mut answer = match facts.roster {
@@ -22,6 +24,12 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         }
         None => FilesAnswer::new(Unknown, Warn, format!("{} is not part of a cluster yet.", facts.me)),
     };
+    if let Some(text) = restore(health) {
+        answer = match answer.tone {
+            Bad => FilesAnswer::new(answer.state, Bad, format!("{} {text}", answer.text)),
+            _ => FilesAnswer::new(Unknown, Warn, text),
+        };
+    }
     match (health.backups, facts.last_backup) {
         (None, _) => {}
         (Some(0), _) => answer.text += " There is no backup.",
@@ -33,6 +41,22 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         answer.tone = answer.tone.max(Warn);
     }
     answer
+}
+
+/// The sentences about machines that were restored, and whose later files no other machine has.
+fn restore(health: &Health) -> Option<String> {
+    let kinds = [ProblemKind::DATABASE_RESTORED, ProblemKind::NEWER_DATABASE_COPY];
+    let problems = health.problems.iter().filter(|problem| kinds.contains(&problem.kind));
+    let restored: BTreeSet<NodeId> = problems.filter_map(|problem| problem.node).collect();
+    if restored.is_empty() {
+        return None;
+    }
+    let was = verb(restored.len() as u64, "was", "were");
+    Some(format!(
+        "{} {was} restored to an earlier state. Files that were saved last may have lost their names, and are then not \
+         listed.",
+        named(&restored)
+    ))
 }
 
 /// The answer if files are unreadable, or may be.

@@ -10,6 +10,7 @@ use kepler_types::view::State;
 
 use super::SummaryFacts;
 use crate::health::disks::is_missing;
+use crate::health::lost_majority::LostMajority;
 use crate::health::{successors, verb};
 
 /// A sentence counts more machines than these, so that it fits into an alert.
@@ -35,6 +36,8 @@ pub(super) struct Machines {
     pub with_full_database: BTreeSet<NodeId>,
     /// Those with a disk that cannot be read.
     pub with_missing_disk: BTreeSet<NodeId>,
+    /// Set if machines were restored, and too few others are left to readmit them.
+    pub lost_majority: Option<LostMajority>,
 }
 
 impl Machines {
@@ -48,8 +51,9 @@ impl Machines {
         let ready = those(&|node| present.contains(&node.node) && is_ready(facts, node));
         let write_failures =
             health.problems.iter().filter(|problem| problem.kind == ProblemKind::WRITES_FAILING);
+        let lost_majority = LostMajority::find(facts.roster, &health.nodes);
         Self {
-            all: health.nodes.iter().map(|node| presence(facts, node)).collect(),
+            all: health.nodes.iter().map(|node| presence(facts, node, lost_majority.as_ref())).collect(),
             away: those(&|node| !node.answered),
             missing: &members - &present,
             voting: &members & &ready,
@@ -57,16 +61,24 @@ impl Machines {
             unwritable: write_failures.filter_map(|problem| problem.node).collect(),
             with_full_database: those(&|node| node.disks.iter().any(has_full_database)),
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
+            lost_majority,
         }
     }
 
     /// For example `attic was switched off 5 minutes ago.`, for each machine that is not running.
     pub fn absences(&self, facts: &SummaryFacts<'_>) -> Vec<String> {
-        let sentences: Vec<String> = self.all.iter().filter_map(|machine| absence(facts, machine)).collect();
-        if sentences.len() <= MOST_NAMED {
-            return sentences;
+        let mut sentences: Vec<String> =
+            self.all.iter().filter_map(|machine| absence(facts, machine)).collect();
+        if sentences.len() > MOST_NAMED {
+            sentences = vec![format!("{} of {} machines are not running.", sentences.len(), self.all.len())];
         }
-        vec![format!("{} of {} machines are not running.", sentences.len(), self.all.len())]
+        if let Some(LostMajority { replaced, .. }) = &self.lost_majority {
+            let was = verb(replaced.len() as u64, "was", "were");
+            let its = verb(replaced.len() as u64, "its", "their");
+            sentences
+                .push(format!("{} {was} restored to an earlier state, or lost {its} data.", named(replaced)));
+        }
+        sentences
     }
 
     /// Makes the problem of a machine that stopped cleanly say so.
@@ -110,7 +122,7 @@ fn is_ready(facts: &SummaryFacts<'_>, node: &NodeHealth) -> bool {
         && node.standing.as_ref().is_none_or(|standing| standing.waiting_for.is_none())
 }
 
-fn presence(facts: &SummaryFacts<'_>, node: &NodeHealth) -> MachinePresence {
+fn presence(facts: &SummaryFacts<'_>, node: &NodeHealth, lost: Option<&LostMajority>) -> MachinePresence {
     let id = node.node;
     if !node.answered {
         return match facts.clean_stops.get(&id) {
@@ -120,6 +132,7 @@ fn presence(facts: &SummaryFacts<'_>, node: &NodeHealth) -> MachinePresence {
     }
     let state = match state_in_gossip(facts, node) {
         Some(State::Leaving | State::Left) => MachineState::Leaving,
+        _ if lost.is_some_and(|lost| lost.replaced.contains(&id)) => MachineState::Restored,
         _ if is_ready(facts, node) => MachineState::Running,
         _ => MachineState::Starting,
     };

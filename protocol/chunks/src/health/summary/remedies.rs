@@ -7,11 +7,13 @@ use kepler_api::{Advice, Health, HealthProblem, MachinePresence, MachineState, P
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::machines::Machines;
+use super::machines::{Machines, named};
 use super::{SummaryFacts, room};
+use crate::health::lost_majority::LostMajority;
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
     let mut remedies: Vec<Remedy> = machines.all.iter().filter_map(for_machine).collect();
+    remedies.extend(machines.lost_majority.as_ref().and_then(|lost| readmit(lost, machines)));
     if machines.away.is_empty() {
         remedies.extend(facts.room_advice.map(regain_room));
     }
@@ -42,6 +44,21 @@ fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
         _ => return None,
     };
     Some(Remedy::new("start-machine", text).about(id.as_str()))
+}
+
+/// A machine that is away may restore the majority, or have the latest files. So it is to be started first.
+fn readmit(lost: &LostMajority, machines: &Machines) -> Option<Remedy> {
+    if !lost.silent.is_empty() {
+        return None;
+    }
+    let survivor = lost.survivor;
+    let mut text = format!("Run this command on {survivor}, to readmit {}.", named(&lost.replaced));
+    // A restored machine keeps its identity. One with an empty data directory has another.
+    let blank = &lost.replaced & &machines.missing;
+    if !blank.is_empty() {
+        text += &format!(" If a disk of {} is only unmounted, mount it and restart instead.", named(&blank));
+    }
+    Some(Remedy::new("readmit-machines", text).about(survivor.as_str()).command(lost.command()))
 }
 
 fn regain_room(advice: &Advice) -> Remedy {
@@ -96,6 +113,14 @@ fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
     } else if is(&[Kind::DISK, Kind::SLOW_DISK, Kind::CORRUPTION, Kind::CHUNKS_UNREADABLE]) {
         let node = problem.node?;
         check_disks(node, format!("Check the disks of {node}."))
+    } else if is(&[Kind::NEWER_DATABASE_COPY]) {
+        let text =
+            format!("Restart KeplerFS on {subject}, to bring back the files that its data disk lists.");
+        Remedy::new("restart-machine", text).about(subject)
+    } else if is(&[Kind::DATABASE_RESTORED]) {
+        let text =
+            format!("Save the files without names from the disks of {subject}, or get them from a backup.");
+        Remedy::new("export-unnamed", text).about(subject).command("kepler-node export --help")
     } else if is(&[Kind::BACKUP_LATE]) && !subject.is_empty() {
         let remedy = Remedy::new("run-backup", format!("Run the backup {subject}."));
         remedy.about(subject).command(format!("kepler backup run {subject}"))

@@ -303,3 +303,61 @@ fn saving_is_not_said_to_work_without_room() {
         assert_eq!(summary.room.free_bytes, shows_space.then_some(0));
     }
 }
+
+/// A cluster of `members`, of which only `n0` has its registered database.
+fn with_restored_machines(members: usize, down: &[usize]) -> Health {
+    health(members, down, |n, node| {
+        let waiting_for = (n > 0).then(|| "its admission".to_owned());
+        node.standing =
+            Some(Standing { roster: 1, is_registered: n == 0, waiting_for, ..Standing::default() });
+    })
+}
+
+#[test]
+fn both_of_two_machines_say_that_one_was_restored_and_name_the_command_first() {
+    for me in ["n0", "n1"] {
+        let report = report_with(&roster(2, 3), with_restored_machines(2, &[]), 1 << 30, |facts| {
+            facts.me = id(me);
+            facts.is_ready = me == "n0";
+        });
+        let summary = &report.summary;
+        assert_eq!(summary.saving.state, SavingState::Stopped);
+        assert_eq!(
+            summary.saving.text,
+            "n1 was restored to an earlier state, or lost its data. Saving does not work."
+        );
+        assert_eq!(summary.machines[1].state, kepler_api::MachineState::Restored);
+        assert_eq!(summary.remedies[0].text, "Run this command on n0, to readmit n1.");
+        assert_eq!(summary.remedies[0].command.as_deref(), Some("kepler cluster forget --lost n1"));
+        assert!(report.health.reasons[0].contains("saving does not work"), "{:?}", report.health.reasons);
+    }
+}
+
+#[test]
+fn a_machine_that_is_off_is_to_be_started_before_a_restored_one_is_readmitted() {
+    let report = report(&roster(3, 3), with_restored_machines(3, &[1]), 1 << 30);
+    assert_eq!(report.summary.saving.state, SavingState::Stopped);
+    assert_eq!(actions(&report), ["start-machine"]);
+}
+
+#[test]
+fn files_that_a_restore_has_left_without_names_are_reported_and_no_release_is_advised() {
+    let restored = NodeCondition { restore: Some(Default::default()), ..NodeCondition::default() };
+    let unmerged =
+        NodeCondition { newer_database_copy: Some("/d/a.db".to_owned()), ..NodeCondition::default() };
+    for (condition, action) in [(restored, "export-unnamed"), (unmerged, "restart-machine")] {
+        for counting in [false, true] {
+            let roster = roster(1, 1);
+            let health = health_with(&roster, &[], &[(id("n0"), condition.clone())].into(), |_, node| {
+                node.unclaimed =
+                    Some(kepler_api::Unclaimed { chunks: 1, bytes: 5, counting, holds: Vec::new() });
+            });
+            let report = report(&roster, health, 1 << 30);
+            let files = &report.summary.files;
+            assert_eq!((files.state, files.tone), (FilesState::Unknown, SummaryTone::Warn));
+            assert!(files.text.starts_with("n0 was restored") && files.text.contains("lost their names"));
+            assert_eq!(actions(&report)[0], action);
+            assert!(!format!("{report:?}").contains("release"), "{report:?}");
+        }
+    }
+}
