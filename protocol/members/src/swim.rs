@@ -342,6 +342,11 @@ impl Swim {
 
     /// Sets the announcement that every datagram carries.
     pub fn set_announcement(&mut self, announcement: Announcement) {
+        // The process may have been put back in time. Its counter would then repeat nonces, and peers would see replays.
+        if self.announcement.is_some_and(|before| before.database != announcement.database) {
+            let fresh = u128::from_be_bytes(announcement.database.0) as u64;
+            self.sealer.set_salt((self.rng.u64(..) ^ fresh).to_be_bytes());
+        }
         self.announcement = Some(announcement);
     }
 

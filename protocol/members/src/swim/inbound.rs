@@ -20,8 +20,8 @@ use crate::wire::seal::{Header, Window};
 /// The most round-trip samples that are kept for [`Swim::take_round_trips`].
 const MAX_ROUND_TRIPS: usize = 256;
 
-/// After this much silence a lower epoch may replace a session, so a forged high epoch cannot lock a member out
-/// forever.
+/// After this much silence a lower epoch or a much lower counter may replace a session. So neither a forged high epoch nor
+/// a rollback of its machine locks a member out.
 const SESSION_REST: Duration = Duration::from_secs(5);
 
 /// The minimum time between two [`Event::IdInUse`] events.
@@ -103,7 +103,11 @@ impl Swim {
         let slot = self.members.find(&header.sender).map(|(slot, _)| slot);
         let member = slot.and_then(|slot| Some((slot, self.members.session_mut(slot)?.session.as_mut()?)));
         let Some((slot, session)) = member else { return SenderStatus::Stranger };
+        let is_resting = now.since(session.heard) >= SESSION_REST;
         if session.process == header.process() {
+            if is_resting && session.window.has_passed(header.counter) {
+                return SenderStatus::Stranger;
+            }
             if !session.window.accept(header.counter) {
                 return SenderStatus::Replayed;
             }
@@ -111,7 +115,7 @@ impl Swim {
             return SenderStatus::Member(slot);
         }
         let (epoch, _) = session.process;
-        if header.epoch < epoch && now.since(session.heard) < SESSION_REST {
+        if header.epoch < epoch && !is_resting {
             return SenderStatus::Replayed;
         }
         SenderStatus::Stranger

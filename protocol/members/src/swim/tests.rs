@@ -243,6 +243,45 @@ fn a_wildcard_datagram_changes_nothing_until_its_sender_answered() {
     assert!(events.contains(&Event::PushPull { to: id("seed") }), "{events:?}");
 }
 
+/// Whether `a` hears `b` again within `time`, after `b` went back to its first datagram and announced `database`.
+fn is_heard_after_a_rollback(database: u8, time: Duration) -> bool {
+    let announcement = |database: u8, mark: u64| Announcement {
+        seen_digest: [0; 16],
+        database: kepler_types::identity::DatabaseId([database; 16]),
+        mark,
+        roster: 0,
+    };
+    let (a, mut b) = pair();
+    b.set_announcement(announcement(1, 1));
+    let snapshot = b.sealer.clone();
+    let mut nodes = BTreeMap::from([(1, a), (2, b)]);
+    let mut now = Instant::ZERO;
+    let mut run_for = |nodes: &mut BTreeMap<u16, Swim>, time: Duration| {
+        let end = now + time;
+        while now < end {
+            now += PERIOD / 10;
+            nodes.values_mut().for_each(|node| node.handle_timeout(now));
+            settle(now, nodes);
+        }
+    };
+    run_for(&mut nodes, Duration::from_secs(600));
+    let b = nodes.get_mut(&2).unwrap();
+    b.sealer = snapshot;
+    b.set_announcement(announcement(database, 2));
+    run_for(&mut nodes, time);
+    nodes[&1].announcement_of(&id("b")) == Some(announcement(database, 2))
+}
+
+#[test]
+fn a_process_that_was_put_back_in_time_is_heard_again() {
+    assert!(is_heard_after_a_rollback(2, Duration::from_secs(3)), "at once, if it has noticed the rollback");
+    assert!(
+        !is_heard_after_a_rollback(1, Duration::from_secs(3)),
+        "otherwise its datagrams look like replays"
+    );
+    assert!(is_heard_after_a_rollback(1, Duration::from_secs(30)), "until its session has rested");
+}
+
 #[test]
 fn only_a_lone_founder_with_a_shorter_history_is_superseded() {
     let (a, b) = (("a", 1), ("b", 2));

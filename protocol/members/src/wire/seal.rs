@@ -143,6 +143,11 @@ impl Sealer {
         self.keys = keys;
     }
 
+    /// Replaces the salt. Peers then take this node for a new process.
+    pub const fn set_salt(&mut self, salt: [u8; 8]) {
+        self.salt = salt;
+    }
+
     /// The most plaintext bytes for `receiver` that keep the datagram within [`MAX_DATAGRAM`].
     pub fn room(&self, receiver: Option<&NodeId>) -> usize {
         let names = self.me.as_str().len() + receiver.map_or(0, |r| r.as_str().len());
@@ -247,6 +252,11 @@ impl Window {
         Self { greatest: counter, bits: [u64::MAX; 4] }
     }
 
+    /// Whether `counter` is too far behind to tell if it was received.
+    pub const fn has_passed(&self, counter: u64) -> bool {
+        self.greatest.saturating_sub(counter) >= Self::SIZE
+    }
+
     /// Accepts `counter` if it was not received before.
     pub fn accept(&mut self, counter: u64) -> bool {
         if counter == 0 {
@@ -256,10 +266,10 @@ impl Window {
             self.slide(counter - self.greatest);
             self.greatest = counter;
         }
-        let behind = self.greatest - counter;
-        if behind >= Self::SIZE {
+        if self.has_passed(counter) {
             return false;
         }
+        let behind = self.greatest - counter;
         let word = (behind / 64) as usize;
         let bit = 1 << (behind % 64);
         let fresh = self.bits[word] & bit == 0;
