@@ -86,6 +86,11 @@ impl Auditor {
         Ok(Self { pace: Pace::open(b"audit", step, config)?, round: None, passes: 0 })
     }
 
+    /// Ends the round, and ignores its responses.
+    pub fn cancel(&mut self) {
+        self.round = None;
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         // While a round is under way the driver reports every request at its deadline.
         self.round.is_none().then_some(self.pace.poll_timeout())
@@ -357,8 +362,25 @@ impl Catalog {
         Ok(Response::Audited(differ))
     }
 
+    /// An older copy of a database holds deleted versions, so only an intact one gives evidence.
+    pub(crate) fn answer_recall(&self, step: &Step<'_>, recall: Recall) -> Result<Response> {
+        if !step.electorate.is_intact {
+            return Ok(Response::NotReady(step.electorate.waits_for()));
+        }
+        self.recalled(step, recall).map(Response::Recalled)
+    }
+
+    /// A database that is not intact says only that it knows none of the dots.
+    pub(crate) fn answer_testify(&self, step: &Step<'_>, dots: &[Dot]) -> Result<Response> {
+        let testimony = self.testify(step, dots)?;
+        if !step.electorate.is_intact && testimony != Testimony::default() {
+            return Ok(Response::NotReady(step.electorate.waits_for()));
+        }
+        Ok(Response::Testified(testimony))
+    }
+
     /// The differences between this node's and a peer's live versions in a range.
-    pub(crate) fn recalled(&self, step: &Step<'_>, recall: Recall) -> Result<RecallResponse> {
+    fn recalled(&self, step: &Step<'_>, recall: Recall) -> Result<RecallResponse> {
         let theirs: BTreeSet<Dot> = recall.holds.iter().copied().collect();
         let (names, all) = names_of(&*step.storage, &(recall.after, recall.until), MOST_NAMES)?;
         let mut answer =
@@ -386,7 +408,7 @@ impl Catalog {
     }
 
     /// Reports which of these versions survive here, and which are superseded.
-    pub(crate) fn testify(&self, step: &Step<'_>, dots: &[Dot]) -> Result<Testimony> {
+    fn testify(&self, step: &Step<'_>, dots: &[Dot]) -> Result<Testimony> {
         let mut testimony = Testimony::default();
         for dot in dots.iter().take(MAX_CHECKED) {
             match step.storage.survivor(dot)? {

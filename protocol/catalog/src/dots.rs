@@ -1,7 +1,10 @@
 //! Gives each write its dot.
 //!
-//! Dots are reserved durably in blocks, and recorded as open until they are published or closed. Those that an earlier process
-//! left open are closed only once the database is known to be the latest: an older copy would close what was published since.
+//! Dots are reserved durably in blocks, and recorded as open until they are published or closed.
+//!
+//! A dot must never be given out twice, also not by a machine that is put back in time. So each process has a log of its own.
+//! A snapshot with memory resumes a process, and the first member that knows better makes it begin a new log. Such a member
+//! may be off, so a log also ends when a member goes away.
 //!
 //! An upload sends no chunk before the record of its dot is durable. While uploads follow each other, the commit that
 //! publishes one also opens the next dot, which saves the next upload a commit. Such a dot is like that of an upload in
@@ -15,7 +18,6 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
 
-use crate::merge::Knowledge;
 use crate::storage::{Result, Storage, Table, from_record, to_record};
 
 /// How many sequence numbers one durable record reserves.
@@ -23,6 +25,10 @@ const BLOCK: u64 = 256;
 
 /// Uploads that are published within this time follow each other.
 const SERIES_GAP: Duration = Duration::from_millis(500);
+
+/// Every log stays in the seen dots. So a flapping member ends at most this many logs in a row, and then one in each period.
+const RENEWAL_BURST: u32 = 8;
+const RENEWAL_PERIOD: Duration = Duration::from_secs(6 * 3600);
 
 const BLOCK_KEY: &[u8] = b"dots";
 
@@ -38,15 +44,13 @@ pub(crate) struct Dots {
     series_ends: Instant,
     /// The last one that is reserved on disk.
     reserved: u64,
-    /// The dots that earlier processes left open.
-    left: Vec<Dot>,
+    /// When the budget for ending logs is whole again.
+    budget_whole_at: Instant,
 }
 
 impl Dots {
-    /// Loads the dots that were left open, and begins a log of this generation.
+    /// Begins a log of this generation.
     pub fn open(node: NodeId, storage: &dyn Storage, generation: u64) -> Result<Self> {
-        let records = storage.records(Table::Open)?;
-        let left = records.iter().map(|(key, _)| from_record(key)).collect::<Result<_>>()?;
         let generation = if Bug::ReuseDots.is_planted() { 1 } else { generation };
         let (before, reserved) = match storage.record(Table::Catalog, BLOCK_KEY)? {
             Some(record) => from_record::<(u64, u64)>(&record)?,
@@ -60,30 +64,41 @@ impl Dots {
             opened: last,
             series_ends: Instant::ZERO,
             reserved: last,
-            left,
+            budget_whole_at: Instant::ZERO,
         })
     }
 
-    /// Closes the dots that were left open. The database must be the latest, which proves that they were never
-    /// published.
-    pub fn close_left(&mut self, storage: &mut dyn Storage, knowledge: &mut Knowledge) -> Result<()> {
-        for dot in std::mem::take(&mut self.left) {
-            knowledge.close(storage, dot)?;
-            forget_open(storage, &dot)?;
+    /// Starts a new log after the database got a new id.
+    pub fn replaced(&mut self, storage: &mut dyn Storage, database: &DatabaseId) -> Result<()> {
+        self.take_back(storage)?;
+        if !Bug::ReuseDots.is_planted() {
+            let Origin { node, generation } = self.origin;
+            *self = Self::open(node, storage, database.generation(generation))?;
         }
         Ok(())
     }
 
-    /// Starts a new log after the database turned out to be an older copy. The dots that it left open are forgotten,
-    /// not closed, because they may have been published since.
-    pub fn replaced(&mut self, storage: &mut dyn Storage, database: &DatabaseId) -> Result<()> {
-        self.take_back(storage)?;
-        let left = std::mem::take(&mut self.left);
-        if !Bug::ReuseDots.is_planted() {
-            let Origin { node, generation } = self.origin;
-            *self = Self { left: Vec::new(), ..Self::open(node, storage, database.generation(generation))? };
+    /// Begins another log, within a budget, because the member that went away may know later dots of this one.
+    pub fn handle_member_gone(
+        &mut self,
+        storage: &mut dyn Storage,
+        now: Instant,
+        rng: &mut fastrand::Rng,
+    ) -> Result<()> {
+        if [Bug::KeepsLogInOutage, Bug::ReuseDots, Bug::OneLogADatabase].into_iter().any(Bug::is_planted) {
+            return Ok(());
         }
-        left.iter().try_for_each(|dot| forget_open(storage, dot))
+        let is_used = self.last > 0;
+        if is_used {
+            let budget_whole_at = self.budget_whole_at.max(now) + RENEWAL_PERIOD;
+            if budget_whole_at > now + RENEWAL_PERIOD * RENEWAL_BURST {
+                return Ok(());
+            }
+            self.budget_whole_at = budget_whole_at;
+        }
+        // A snapshot repeats the generator's numbers, but not the exact time of an event.
+        rng.seed(rng.get_seed() ^ now.as_micros());
+        self.begin_anew(storage, rng)
     }
 
     /// Begins another log of the same database.
@@ -167,6 +182,11 @@ impl Dots {
     }
 }
 
+/// The dots that are recorded as open.
+pub(crate) fn left_open(storage: &dyn Storage) -> Result<Vec<Dot>> {
+    storage.records(Table::Open)?.iter().map(|(key, _)| from_record(key)).collect()
+}
+
 /// Removes a dot's open record, after it was published, stored as `fast`, or closed.
 pub(crate) fn forget_open(storage: &mut dyn Storage, dot: &Dot) -> Result<()> {
     storage.put_record(Table::Open, &to_record(dot), None)
@@ -178,8 +198,24 @@ mod tests {
     use crate::roster::tests::world::Disk;
 
     fn open_dots(disk: &Disk) -> Vec<u64> {
-        let restarted = Dots::open("a".parse().unwrap(), disk, 2).unwrap();
-        restarted.left.iter().map(|dot| dot.sequence).collect()
+        left_open(disk).unwrap().iter().map(|dot| dot.sequence).collect()
+    }
+
+    #[test]
+    fn a_flapping_member_ends_only_a_few_logs() {
+        let mut disk = Disk::default();
+        let mut dots = Dots::open("a".parse().unwrap(), &disk, 1).unwrap();
+        let mut rng = fastrand::Rng::with_seed(0);
+        let mut logs_ended_at = |now: Instant| {
+            let ends_log = |_: &u32| {
+                let before = dots.next(&mut disk).unwrap().origin;
+                dots.handle_member_gone(&mut disk, now, &mut rng).unwrap();
+                dots.peek().origin != before
+            };
+            (0..2 * RENEWAL_BURST).filter(ends_log).count()
+        };
+        assert_eq!(logs_ended_at(Instant::ZERO), RENEWAL_BURST as usize);
+        assert_eq!(logs_ended_at(Instant::ZERO + RENEWAL_PERIOD), 1);
     }
 
     #[test]

@@ -251,9 +251,7 @@ impl Catalog {
                 Stage::Reading(_) => self.expire_reading(step, &mut op)?,
                 Stage::Reserving(_) => self.expire_reserving(step, &mut op)?,
                 Stage::Publishing(publishing) => {
-                    let (answered, needed) = op.shortfall(publishing.counted());
-                    let dot = publishing.version.dot;
-                    let refusal = Refusal::Unknown { dot, answered, needed };
+                    let refusal = op.unknown(publishing);
                     self.complete(&mut op, Outcome::Refused(refusal))
                 }
             };
@@ -300,7 +298,24 @@ impl Catalog {
         Progress::Finished
     }
 
-    /// Aborts an operation that has published nothing, and closes its dot.
+    /// Fails a write in any stage. Its dot stays unseen, unless this node has published it.
+    pub(crate) fn cancel(&mut self, step: &mut Step<'_>, id: u64) -> Result<()> {
+        let Some(mut op) = self.operations.remove(&id) else { return Ok(()) };
+        let refusal = match &op.stage {
+            Stage::Publishing(publishing) => op.unknown(publishing),
+            Stage::Idle { .. } | Stage::Reading(_) | Stage::Reserving(_) => {
+                Refusal::NotReady(step.electorate.waits_for())
+            }
+        };
+        if let Some(dot) = &op.dot {
+            forget_open(step.storage, dot)?;
+        }
+        self.complete(&mut op, Outcome::Refused(refusal));
+        self.retire(&op, id);
+        Ok(())
+    }
+
+    /// Aborts an operation that has published nothing, and abandons its dot.
     pub(crate) fn refuse(
         &mut self,
         step: &mut Step<'_>,
@@ -308,8 +323,7 @@ impl Catalog {
         refusal: Refusal,
     ) -> Result<Progress> {
         if let Some(dot) = op.dot {
-            self.knowledge.close(step.storage, dot)?;
-            forget_open(step.storage, &dot)?;
+            self.abandon(step, dot)?;
         }
         Ok(self.complete(op, Outcome::Refused(refusal)))
     }

@@ -106,6 +106,12 @@ impl Exchange {
         self.next = self.next.min(now);
     }
 
+    /// Ends the running exchange, and ignores its responses.
+    pub fn cancel(&mut self) {
+        self.current = None;
+        self.received = None;
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         if let Some((at, _)) = self.received {
             return Some(at);

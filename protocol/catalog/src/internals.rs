@@ -10,6 +10,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::version::Version;
 
 use crate::Catalog;
+pub use crate::abandoned::MAX_ABANDONED;
 pub use crate::census::{Bucket, Census, SPLIT};
 pub use crate::merge::{Knowledge, LearnOutcome};
 use crate::seen::Seen;

@@ -40,6 +40,7 @@
 //! | [`hold`] | dots that keep chunks without a file until an operator releases them |
 //! | [`identity`] | which versions of a name belong to the same file |
 //! | `write`, `dots` | accepting commands and starting their operations; giving each write its dot |
+//! | `abandoned` | closing the dots of failed writes |
 //! | `operation`, `drive` | the operations that this node coordinates, and their progress from stage to stage |
 //! | `read`, `reserve`, `publish` | the stages: the coordinator's requests and a replica's responses |
 //! | `fence` | a replica's reservations and votes |
@@ -65,6 +66,7 @@ pub mod roster;
 pub mod seen;
 pub mod storage;
 
+mod abandoned;
 mod audit;
 mod census;
 mod collect;
@@ -117,6 +119,8 @@ pub struct Step<'a> {
 /// The part of the catalog that awaits a request's response.
 enum Purpose {
     Operation(u64),
+    /// The question to this member about abandoned dots.
+    Abandoned(NodeId),
     Exchange,
     Audit,
     Review,
@@ -134,6 +138,7 @@ pub struct Catalog {
     /// The change count of `knowledge` at the last [`Event::SeenChanged`].
     reported_changes: u64,
     dots: dots::Dots,
+    abandoned: abandoned::AbandonedDots,
     operations: BTreeMap<u64, Box<Operation>>,
     /// The operation of each write, by its dot.
     writes: BTreeMap<Dot, u64>,
@@ -165,7 +170,7 @@ pub struct Catalog {
 
 impl Catalog {
     /// Loads the catalog from storage. Stored reservations restart their timeouts. Dots that an earlier process left
-    /// open are closed once the database is known to be intact. `seed` feeds backoff and the choice of peers.
+    /// open count as abandoned. `seed` feeds backoff and the choice of peers.
     /// `generation` is [`DatabaseId::generation`] of fresh random bits, and identifies this process's write log.
     ///
     /// # Errors
@@ -178,6 +183,7 @@ impl Catalog {
             knowledge: Knowledge::open(step.storage)?,
             reported_changes: 0,
             dots: dots::Dots::open(config.node, step.storage, generation)?,
+            abandoned: abandoned::AbandonedDots::open(step.storage)?,
             operations: BTreeMap::new(),
             writes: BTreeMap::new(),
             alarms: BTreeSet::new(),
@@ -225,11 +231,11 @@ impl Catalog {
             Request::Pull(pull) => Response::Page(self.page(step, pull)?),
             Request::Check(check) => self.check(step, &check.dots)?,
             Request::Audit(audit) => self.audited(step, &audit)?,
-            Request::Recall(recall) => Response::Recalled(self.recalled(step, recall)?),
+            Request::Recall(recall) => self.answer_recall(step, recall)?,
             Request::Sync(sync) => self.answer_sync(step, &sync)?,
             Request::CheckPast(check) => self.check_past(step, &check)?,
             Request::Review(review) => self.answer_review(step, &review)?,
-            Request::Testify(check) => Response::Testified(self.testify(step, &check.dots)?),
+            Request::Testify(check) => self.answer_testify(step, &check.dots)?,
         })
     }
 
@@ -265,6 +271,7 @@ impl Catalog {
             Some(Purpose::Operation(operation)) => {
                 self.operation_answer(step, operation, from, id, response)?;
             }
+            Some(Purpose::Abandoned(member)) => self.abandoned_answer(step, member, response)?,
             Some(Purpose::Exchange) => self.exchange_answer(step, id, response)?,
             Some(Purpose::Sync) => self.sync_answer(step, id, response)?,
             Some(Purpose::Audit) => self.audit_answer(step, id, response)?,
@@ -303,7 +310,10 @@ impl Catalog {
             self.exchange.peers.returned(step.now, &returned);
             self.ask_again(step, &returned)?;
         }
-        Ok(())
+        if before.difference(&members).any(|node| step.electorate.members.contains_key(node)) {
+            self.dots.handle_member_gone(step.storage, step.now, &mut self.rng)?;
+        }
+        self.close_abandoned(step)
     }
 
     /// These members are regularly late. They are still sent every version, and still count where they are needed.
@@ -314,27 +324,39 @@ impl Catalog {
     /// Handles a change of the roster, its floor or this node's standing. If the roster number changed, reservations
     /// become void and operations restart their current stage.
     pub fn handle_roster(&mut self, step: &mut Step<'_>) -> Result<()> {
-        let Electorate { number, members, standing, is_intact, .. } = step.electorate;
+        let Electorate { number, members, standing, .. } = step.electorate;
         self.fence.handle_roster(step.storage, *number)?;
-        if *is_intact {
-            self.dots.close_left(step.storage, &mut self.knowledge)?;
-        }
         if standing.is_err() && *standing != self.standing {
             let others = members.keys().filter(|member| **member != self.config.node);
             self.exchange.hurry(step.now, others.copied());
         }
         self.standing.clone_from(standing);
         self.collect.handle_members(members);
+        self.close_abandoned(step)?;
         self.restart_operations(step)
     }
 
-    /// Handles the discovery that the database is an older copy. The dots that it records as open may have been
-    /// published since, so they must not be closed.
+    /// Handles the discovery that this process went back in time while it ran, as in a snapshot with memory. Its writes
+    /// in progress fail, because their dots may name other versions already.
+    pub fn handle_rollback(&mut self, step: &mut Step<'_>) -> Result<()> {
+        for id in Vec::from_iter(self.writes.values().copied()) {
+            self.cancel(step, id)?;
+        }
+        Ok(())
+    }
+
+    /// Handles a new id of the database, which may be an older copy. Its abandoned dots may have been published since, so
+    /// they are not closed. Comparisons in progress end, because they began while its rows counted as current.
     pub fn handle_database_replaced(
         &mut self,
         storage: &mut dyn Storage,
         database: &DatabaseId,
     ) -> Result<()> {
+        self.exchange.cancel();
+        self.rounds.distrust();
+        self.audit.cancel();
+        self.review.cancel();
+        self.abandoned.forget_all(storage)?;
         self.dots.replaced(storage, database)
     }
 
@@ -347,6 +369,7 @@ impl Catalog {
             }
         }
         self.dots.handle_timeout(step.storage, now)?;
+        self.abandoned_timeout(step)?;
         self.fence.handle_timeout(step.storage, now)?;
         self.exchange_timeout(step)?;
         self.sync_timeout(step)?;
@@ -360,8 +383,10 @@ impl Catalog {
         let alarm = self.alarms.first().map(|(at, _)| *at);
         let passes = [self.exchange.poll_timeout(), self.collect.poll_timeout(), self.audit.poll_timeout()];
         let review = self.review.poll_timeout().filter(|_| self.keeps_history());
-        [alarm, review, self.dots.poll_timeout(), self.fence.poll_timeout(), self.rounds.poll_timeout()]
+        let dots = [self.dots.poll_timeout(), self.abandoned.poll_timeout()];
+        [alarm, review, self.fence.poll_timeout(), self.rounds.poll_timeout()]
             .into_iter()
+            .chain(dots)
             .chain(passes)
             .flatten()
             .min()

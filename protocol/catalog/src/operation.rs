@@ -143,6 +143,12 @@ impl Operation {
         self.names().flat_map(|name| electorate.homes(name)).collect()
     }
 
+    /// The failure of a write whose version is published, and may surface.
+    pub fn unknown(&self, publishing: &PublishPhase) -> Refusal {
+        let (answered, needed) = self.shortfall(publishing.counted());
+        Refusal::Unknown { dot: publishing.version.dot, answered, needed }
+    }
+
     /// Ends the hedging delay of the replicas that were held back. Returns whether there were any.
     pub fn hedge_now(&mut self) -> bool {
         let spared = self.targets.values_mut().filter(|target| target.failures == 0);

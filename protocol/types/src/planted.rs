@@ -37,6 +37,10 @@ pub enum Bug {
     TombstoneGoesFirst,
     /// A listing uses only the local catalog.
     ListsWhatIsHere,
+    /// The dot of an abandoned write is closed without asking the other members.
+    ClosesUnasked,
+    /// A node keeps its log of writes when a member goes away.
+    KeepsLogInOutage,
     // In the placement of chunks.
     /// Counts an acknowledgement that a node repeats as another copy.
     CountRepeats,
@@ -49,6 +53,8 @@ pub enum Bug {
     ReadyWithoutNonces,
     /// A database that was rolled back keeps its id.
     KeepDatabaseIdWhenBehind,
+    /// Only the answer to a `Hello` tells a node the mark that a member remembers of it.
+    MarkOnlyInHello,
     /// The next roster is proposed and voted before the floor of the present one is known and seen.
     ProposeBeforeFloor,
     /// Promises and acceptances are not persisted.

@@ -64,6 +64,13 @@ impl Rounds {
         PATIENCE + self.round_trip * 4
     }
 
+    /// Keeps the running round from adding the peers' seen dots, which only a thorough exchange may do now.
+    pub fn distrust(&mut self) {
+        for current in self.round.iter_mut().flat_map(|round| round.open.values_mut()) {
+            current.whole = false;
+        }
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         match &self.round {
             Some(round) => Some(round.patience.min(round.end)),

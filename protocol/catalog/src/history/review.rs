@@ -45,6 +45,11 @@ impl Reviewer {
         Ok(Self { pace: Pace::open(b"review", step, config)?, round: None })
     }
 
+    /// Ends the round, and ignores its responses.
+    pub fn cancel(&mut self) {
+        self.round = None;
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         // While a round is under way the driver reports every request at its deadline.
         self.round.is_none().then_some(self.pace.poll_timeout())

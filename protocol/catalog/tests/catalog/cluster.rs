@@ -405,13 +405,14 @@ fn writes_to_all_need_every_replica() {
 }
 
 #[test]
-fn what_was_left_open_is_closed_at_the_next_start() {
+fn what_was_left_open_is_closed_after_the_next_start() {
     let mut net = Net::new(9, 3, 3);
     let begin = Command::Begin { name: name("x"), precondition: NONE, durability: QUORUM, moved: None };
     let Outcome::Begun { dot } = net.ask(0, begin.clone()) else { panic!("not begun") };
     assert!(!net.nodes[0].catalog.as_ref().unwrap().seen().contains(&dot));
     net.crash(0);
     net.start(0);
+    net.run_for(Duration::from_secs(1));
     assert!(net.nodes[0].catalog.as_ref().unwrap().seen().contains(&dot));
     let publish = Command::Publish {
         dot,

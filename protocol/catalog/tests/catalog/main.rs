@@ -1,6 +1,7 @@
 //! Tests of the catalog: merging by itself, exchange, and small clusters in an event loop.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod abandoned;
 mod ageing;
 mod audit;
 mod cluster;
