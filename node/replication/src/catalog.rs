@@ -316,7 +316,7 @@ impl Driver {
                 let reply = self.catalog.waiting.replies.lock().remove(&token);
                 let Some((reply, asked)) = reply else { return };
                 let body = Bytes::from(response.to_bytes());
-                if !matches!(response, Response::Catalog(catalog::message::Response::Page(_))) {
+                if !matches!(response, Response::Catalog(catalog::message::Response::Page(_), _)) {
                     return reply.send(body);
                 }
                 // Building a page blocks clients, and a sync may have thousands. Delaying the reply paces the next request.

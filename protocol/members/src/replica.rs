@@ -89,8 +89,9 @@ impl Replica {
     ///
     /// # Errors
     /// The storage failed: throw the replica away.
-    pub fn handle(&mut self, storage: &mut dyn Storage, now: Instant, input: Input) -> Result<()> {
+    pub fn handle(&mut self, storage: &mut dyn Storage, now: Instant, mut input: Input) -> Result<()> {
         self.council.advance(now);
+        self.check_own_mark(storage, now, &mut input)?;
         let step = &mut Step { storage, now, electorate: &self.council.electorate() };
         let mut answer = None;
         match input {
@@ -99,22 +100,26 @@ impl Replica {
                 let done = self.operate(storage, now, word)?;
                 self.outputs.push_back(Output::Operated(id, done));
             }
-            Input::Request { from, token, request: Request::Catalog(request) } => {
-                let response = Response::Catalog(self.catalog.handle_request(step, from.node, request)?);
-                answer = Some(Output::Response { token, response });
+            Input::Request { from, token, request: Request::Catalog(request, _) } => {
+                let response = self.catalog.handle_request(step, from.node, request)?;
+                answer = Some(self.response_to(&from.node, token, Response::Catalog(response, None)));
             }
-            Input::Request { from, token, request: Request::Batch(requests) } => {
+            Input::Request { from, token, request: Request::Batch(requests, _) } => {
                 let response = self.catalog.in_batch(step, |catalog, step| {
                     batches::answer(requests, |request| catalog.handle_request(step, from.node, request))
                 })?;
-                answer = Some(Output::Response { token, response });
+                answer = Some(self.response_to(&from.node, token, response));
             }
-            Input::Request { from, token, request: Request::Council(request) } => {
+            Input::Request { from, token, request: Request::Council(request, _) } => {
                 let response = self.council.handle_request(storage, now, from, request)?;
-                self.outputs.push_back(Output::Response { token, response: Response::Council(response) });
+                self.outputs.push_back(self.response_to(
+                    &from.node,
+                    token,
+                    Response::Council(response, None),
+                ));
             }
             Input::Response { id: CallId::Catalog(id), from, result } => {
-                let is_batch = matches!(result, Ok(Response::Batch(_)));
+                let is_batch = matches!(result, Ok(Response::Batch(..)));
                 let mut results = self.batches.split(id, result).into_iter();
                 let mut handle = |catalog: &mut Catalog, step: &mut Step<'_>| {
                     results.try_for_each(|(id, result)| catalog.handle_response(step, id, from, result))
@@ -124,7 +129,7 @@ impl Replica {
             }
             Input::Response { id: CallId::Council(id), from, result } => {
                 let result = match result {
-                    Ok(Response::Council(response)) => Ok(response),
+                    Ok(Response::Council(response, _)) => Ok(response),
                     _ => Err(Unreachable),
                 };
                 self.council.handle_response(storage, now, id, from, result)?;
@@ -149,6 +154,28 @@ impl Replica {
         // The response is queued last, after the outputs that the request caused.
         self.outputs.extend(answer);
         Ok(())
+    }
+
+    /// Lets the council judge the mark that a peer's message carries. If the database is an older copy, the catalog learns
+    /// that before it handles the message.
+    fn check_own_mark(&mut self, storage: &mut dyn Storage, now: Instant, input: &mut Input) -> Result<()> {
+        let (from, key, mark) = match input {
+            Input::Request { from, request, .. } => (from.node, Some(from.key), request.receivers_mark()),
+            Input::Response { from, result: Ok(response), .. } => (*from, None, response.receivers_mark()),
+            _ => return Ok(()),
+        };
+        if let Some(mark) = mark.take()
+            && !Bug::MarkOnlyInHello.is_planted()
+            && self.council.handle_own_mark(storage, from, key, mark)?
+        {
+            self.settle(storage, now)?;
+        }
+        Ok(())
+    }
+
+    fn response_to(&self, peer: &NodeId, token: u64, mut response: Response) -> Output {
+        *response.receivers_mark() = self.council.mark_of(peer);
+        Output::Response { token, response }
     }
 
     /// Runs the timers that are due.
@@ -200,7 +227,10 @@ impl Replica {
 
     /// The next output. Call it only after the commit.
     pub fn poll_output(&mut self) -> Option<Output> {
-        if let Some(output) = self.outputs.pop_front().or_else(|| self.batches.poll()) {
+        if let Some(mut output) = self.outputs.pop_front().or_else(|| self.batches.poll()) {
+            if let Output::Request { to, request, .. } = &mut output {
+                *request.receivers_mark() = self.council.mark_of(to);
+            }
             return Some(output);
         }
         let announcement = Announcement {
@@ -287,6 +317,10 @@ impl Replica {
                     council::Event::DatabaseReplaced(database) => {
                         self.catalog.handle_database_replaced(storage, &database)?;
                     }
+                    council::Event::RolledBack => {
+                        let electorate = &self.council.electorate();
+                        self.catalog.handle_rollback(&mut Step { storage, now, electorate })?;
+                    }
                     council::Event::FloorKnown => {}
                 }
             }
@@ -330,7 +364,7 @@ impl Replica {
         }
         while let Some((to, id, request)) = self.council.poll_transmit() {
             let id = CallId::Council(id);
-            let request = Request::Council(request);
+            let request = Request::Council(request, None);
             self.outputs.push_back(Output::Request { to, id, request, deadline: COUNCIL_DEADLINE });
         }
         Ok(())

@@ -162,7 +162,7 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
             _ => None,
         };
         let ((id, request), names) = asker_said.next(asked).await.unwrap();
-        if matches!(request, Request::Catalog(catalog_message::Request::Pull(_))) {
+        if matches!(request, Request::Catalog(catalog_message::Request::Pull(_), _)) {
             merged.push(names);
         }
         let from = council::Peer { node: "node-a".parse().unwrap(), key: [1; 32] };
@@ -260,7 +260,7 @@ async fn each_request_of_a_batch_takes_a_place_in_the_queue() {
         let push =
             catalog_message::Request::Push(catalog_message::Push { roster: None, versions: Vec::new() });
         let from = council::Peer { node: "node-b".parse().unwrap(), key: [7; 32] };
-        let request = Request::Batch(vec![push; 64]);
+        let request = Request::Batch(vec![push; 64], None);
         store.database().try_tell_replica(Input::Request { from, token: 1, request }).unwrap()
     };
     let (entered, has_entered) = tokio::sync::oneshot::channel();

@@ -90,7 +90,7 @@ pub struct Config {
     pub forget_after: Duration,
     /// How this node gets its first roster.
     pub founding: Bootstrap,
-    /// A random id, used if the database has none yet or needs a new one.
+    /// A random id, used if the database has none yet.
     pub fresh_database: DatabaseId,
     /// Random: seeds nonces, delays and further database ids.
     pub seed: u64,
@@ -115,6 +115,9 @@ pub enum Event {
     Refused(String),
     /// The database got a new id. Its promises and confirmations under the old one are void.
     DatabaseReplaced(DatabaseId),
+    /// The database is an older copy, although this process had proved it. So the process itself may have been put back in
+    /// time. [`Event::DatabaseReplaced`] follows.
+    RolledBack,
 }
 
 /// The cluster of the roster in `storage`; `None` if the node was never admitted to one.
@@ -137,6 +140,8 @@ pub struct Council {
     /// Whether this process generated the database id, so that the database cannot be an older copy.
     drawn_here: bool,
     mark: u64,
+    /// By how much a transaction raises the mark.
+    mark_step: u64,
     /// Whether the open transaction has written something, so that it must raise the mark.
     marked: bool,
     held: Option<CurrentRoster>,
@@ -178,6 +183,7 @@ impl Council {
             database: stored.unwrap_or(config.fresh_database),
             drawn_here: stored.is_none(),
             mark: stored_mark(storage)?,
+            mark_step: 1,
             marked: false,
             acceptor: load(storage, ACCEPTOR)?.unwrap_or_default(),
             confirmation: load(storage, CONFIRMATION)?,
@@ -308,6 +314,25 @@ impl Council {
         if self.news.ahead.contains_key(&from) { self.drive(storage) } else { Ok(()) }
     }
 
+    /// Handles this node's mark as the sender of a message remembers it. Call it before the message is handled. Returns
+    /// whether it has exposed the database as an older copy. `key` is the sender's identity key, if it is known.
+    pub fn handle_own_mark(
+        &mut self,
+        storage: &mut dyn Storage,
+        from: NodeId,
+        key: Option<[u8; 32]>,
+        remembered: Mark,
+    ) -> Result<bool> {
+        let entry = self.roster().and_then(|roster| roster.members.get(&from));
+        let is_member = entry.is_some_and(|entry| key.is_none_or(|key| key == entry.key));
+        if !is_member || !self.is_behind(remembered) {
+            return Ok(false);
+        }
+        self.replace_older_copy(storage)?;
+        self.drive(storage)?;
+        Ok(true)
+    }
+
     /// Schedules fetching the roster from a member that showed a greater [`Council::number`] in a catalog message.
     pub fn handle_behind(&mut self, now: Instant, from: NodeId, number: u64) {
         self.advance(now);
@@ -415,6 +440,11 @@ impl Council {
     /// The present database id.
     pub const fn database(&self) -> DatabaseId {
         self.database
+    }
+
+    /// The greatest mark that this node has heard of a member.
+    pub fn mark_of(&self, node: &NodeId) -> Option<Mark> {
+        self.remembered.get(node).copied()
     }
 
     /// A number that grows with each committed transaction of the catalog. Announce it only after the commit.

@@ -77,7 +77,7 @@ impl Batches {
         let first = taken[0].id;
         debug_assert!(!self.sent.contains_key(&first), "each pending batch has its own id");
         self.sent.insert(first, taken.iter().map(|one| one.id).collect());
-        let request = Request::Batch(taken.into_iter().map(|one| one.request).collect());
+        let request = Request::Batch(taken.into_iter().map(|one| one.request).collect(), None);
         Some(Output::Request { to: route.to, id: CallId::Catalog(first), request, deadline: route.deadline })
     }
 
@@ -89,9 +89,9 @@ impl Batches {
     ) -> Vec<(u64, Result<catalog::Response, Unreachable>)> {
         let ids = self.sent.remove(&id).unwrap_or_else(|| vec![id]);
         let answers = match result {
-            Ok(Response::Catalog(answer)) => vec![answer],
-            Ok(Response::Batch(answers)) => answers,
-            Ok(Response::Council(_)) | Err(Unreachable) => Vec::new(),
+            Ok(Response::Catalog(answer, _)) => vec![answer],
+            Ok(Response::Batch(answers, _)) => answers,
+            Ok(Response::Council(..)) | Err(Unreachable) => Vec::new(),
         };
         let mut answers = answers.into_iter();
         ids.into_iter().map(|id| (id, answers.next().ok_or(Unreachable))).collect()
@@ -99,7 +99,7 @@ impl Batches {
 }
 
 fn alone(Route { to, deadline, .. }: Route, Transmit { id, request, .. }: Transmit) -> Output {
-    Output::Request { to, id: CallId::Catalog(id), request: Request::Catalog(request), deadline }
+    Output::Request { to, id: CallId::Catalog(id), request: Request::Catalog(request, None), deadline }
 }
 
 /// How many of these requests fit into `room` bytes; at least one.
@@ -130,7 +130,7 @@ pub(super) fn answer<E>(
         }
         answers.push(answer);
     }
-    Ok(Response::Batch(answers))
+    Ok(Response::Batch(answers, None))
 }
 
 #[cfg(test)]
@@ -180,12 +180,14 @@ mod tests {
         assert_eq!(sizes(&mut batches(), "new", vec![read("a"); MAX_BATCH + 2]), [MAX_BATCH, 2]);
         let long = read(&["n".repeat(250).as_str(); 4].join("/"));
         assert_eq!(sizes(&mut batches(), "new", vec![long; 100]), [60, 40]);
-        assert!(Request::from_bytes(&Request::Batch(vec![read("a"); MAX_BATCH + 1]).to_bytes()).is_err());
+        assert!(
+            Request::from_bytes(&Request::Batch(vec![read("a"); MAX_BATCH + 1], None).to_bytes()).is_err()
+        );
     }
 
     #[test]
     fn more_answers_than_a_batch_can_have_are_refused() {
-        let answers = |count| Response::Batch(vec![catalog::Response::Voted; count]).to_bytes();
+        let answers = |count| Response::Batch(vec![catalog::Response::Voted; count], None).to_bytes();
         assert!(Response::from_bytes(&answers(MAX_BATCH)).is_ok());
         assert!(Response::from_bytes(&answers(MAX_BATCH + 1)).is_err());
     }

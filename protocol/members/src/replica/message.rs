@@ -10,6 +10,7 @@ use kepler_catalog::message::MAX_BATCH;
 use kepler_catalog::roster;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::council::{OperatorRefused, Peer, PendingRemovals};
+use kepler_catalog::roster::message::Mark;
 use kepler_catalog::roster::recoding::Goal;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
@@ -92,7 +93,7 @@ impl Input {
     /// The number of slots that this input takes in the input queue.
     pub fn weight(&self) -> usize {
         match self {
-            Self::Request { request: Request::Batch(requests), .. } => requests.len(),
+            Self::Request { request: Request::Batch(requests, _), .. } => requests.len(),
             _ => 1,
         }
     }
@@ -111,8 +112,8 @@ impl Input {
         match self {
             Self::Command(_, command) => matches!(command, Command::Read { .. }),
             Self::Request { .. } => self.asks_only(catalog::message::Request::only_reads),
-            Self::Response { result: Ok(Response::Catalog(answer)), .. } => is_light(answer),
-            Self::Response { result: Ok(Response::Batch(answers)), .. } => answers.iter().all(is_light),
+            Self::Response { result: Ok(Response::Catalog(answer, _)), .. } => is_light(answer),
+            Self::Response { result: Ok(Response::Batch(answers, _)), .. } => answers.iter().all(is_light),
             _ => false,
         }
     }
@@ -173,43 +174,57 @@ pub enum Output {
     Repaired(usize),
 }
 
-/// A request from one replica to another.
+/// A request from one replica to another. Each kind ends with the receiver's mark as the sender remembers it, which releases
+/// before 0.6.0 neither send nor read.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Request {
     /// About names.
     #[n(0)]
-    Catalog(#[n(0)] catalog::message::Request),
+    Catalog(#[n(0)] catalog::message::Request, #[n(1)] Option<Mark>),
     /// About the roster.
     #[n(1)]
-    Council(#[n(0)] roster::message::Request),
+    Council(#[n(0)] roster::message::Request, #[n(1)] Option<Mark>),
     /// About a page of names: at most [`MAX_BATCH`] requests. Since [`BATCHES`](kepler_types::level::BATCHES).
     #[n(2)]
-    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Request>),
+    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Request>, #[n(1)] Option<Mark>),
 }
 
 impl Request {
     /// The catalog requests that it contains.
     pub fn of_catalog(&self) -> &[catalog::message::Request] {
         match self {
-            Self::Catalog(request) => std::slice::from_ref(request),
-            Self::Batch(requests) => requests,
-            Self::Council(_) => &[],
+            Self::Catalog(request, _) => std::slice::from_ref(request),
+            Self::Batch(requests, _) => requests,
+            Self::Council(..) => &[],
         }
+    }
+
+    pub(super) const fn receivers_mark(&mut self) -> &mut Option<Mark> {
+        let (Self::Catalog(_, mark) | Self::Council(_, mark) | Self::Batch(_, mark)) = self;
+        mark
     }
 }
 
+/// The response of a replica. It ends with the receiver's mark too.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[allow(clippy::large_enum_variant, reason = "an answer is encoded at once, and few are held at a time")]
 pub enum Response {
     /// About names.
     #[n(0)]
-    Catalog(#[n(0)] catalog::message::Response),
+    Catalog(#[n(0)] catalog::message::Response, #[n(1)] Option<Mark>),
     /// About the roster.
     #[n(1)]
-    Council(#[n(0)] roster::message::Response),
+    Council(#[n(0)] roster::message::Response, #[n(1)] Option<Mark>),
     /// The answers to the first requests of a batch, as many as fit.
     #[n(2)]
-    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Response>),
+    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Response>, #[n(1)] Option<Mark>),
+}
+
+impl Response {
+    pub(super) const fn receivers_mark(&mut self) -> &mut Option<Mark> {
+        let (Self::Catalog(_, mark) | Self::Council(_, mark) | Self::Batch(_, mark)) = self;
+        mark
+    }
 }
 
 /// Rejects an overlong batch while decoding it, because an answer can take over 60 times its encoded size in memory.
@@ -230,15 +245,18 @@ fn decode_batch<'b, C, T: Decode<'b, C>>(
 impl Message for Request {
     fn checked(self) -> Result<Self, &'static str> {
         match self {
-            Self::Catalog(request) => request.checked().map(Self::Catalog),
-            Self::Council(request) => request.checked().map(Self::Council),
-            Self::Batch(requests) => {
+            Self::Catalog(request, mark) => Ok(Self::Catalog(request.checked()?, mark)),
+            Self::Council(request, mark) => Ok(Self::Council(request.checked()?, mark)),
+            Self::Batch(requests, mark) => {
                 if !(1..=MAX_BATCH).contains(&requests.len())
                     || requests.iter().any(|one| !one.is_batchable())
                 {
                     return Err("implausible batch");
                 }
-                requests.into_iter().map(|one| one.checked()).collect::<Result<_, _>>().map(Self::Batch)
+                Ok(Self::Batch(
+                    requests.into_iter().map(|one| one.checked()).collect::<Result<_, _>>()?,
+                    mark,
+                ))
             }
         }
     }
@@ -247,10 +265,10 @@ impl Message for Request {
 impl Message for Response {
     fn checked(self) -> Result<Self, &'static str> {
         match self {
-            Self::Catalog(response) => response.checked().map(Self::Catalog),
-            Self::Council(response) => response.checked().map(Self::Council),
-            Self::Batch(answers) => {
-                answers.into_iter().map(|one| one.checked()).collect::<Result<_, _>>().map(Self::Batch)
+            Self::Catalog(response, mark) => Ok(Self::Catalog(response.checked()?, mark)),
+            Self::Council(response, mark) => Ok(Self::Council(response.checked()?, mark)),
+            Self::Batch(answers, mark) => {
+                Ok(Self::Batch(answers.into_iter().map(|one| one.checked()).collect::<Result<_, _>>()?, mark))
             }
         }
     }

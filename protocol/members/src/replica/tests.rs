@@ -8,7 +8,7 @@ mod world;
 use kepler_catalog::message::{CompareResponse, NamePart, Page, Push};
 use kepler_catalog::roster;
 use kepler_catalog::roster::Entry;
-use kepler_catalog::roster::message::{Answer, Question, RING_VERSION};
+use kepler_catalog::roster::message::{Answer, Mark, Question, RING_VERSION};
 use kepler_testkit::vectors::MESSAGES;
 use kepler_testkit::{fuzz, vectors};
 use kepler_types::identity::DatabaseId;
@@ -34,15 +34,15 @@ fn version(sequence: u64) -> Version {
 }
 
 fn pushed(version: Version) -> Request {
-    Request::Catalog(catalog::message::Request::Push(Push { roster: Some(1), versions: vec![version] }))
+    Request::Catalog(catalog::message::Request::Push(Push { roster: Some(1), versions: vec![version] }), None)
 }
 
 fn batch(version: Version) -> Request {
-    Request::Batch(pushed(version).of_catalog().to_vec())
+    Request::Batch(pushed(version).of_catalog().to_vec(), None)
 }
 
 fn voted() -> Response {
-    Response::Batch(vec![catalog::message::Response::Voted])
+    Response::Batch(vec![catalog::message::Response::Voted], None)
 }
 
 fn joining(zone: &str) -> Request {
@@ -50,7 +50,7 @@ fn joining(zone: &str) -> Request {
     let entry = Entry { key: [3; 32], database: DatabaseId([4; 16]), zone, capacity: 1 };
     let question = Question::Join { entry, replication_factor: 3, ring_version: RING_VERSION };
     let database = DatabaseId([4; 16]);
-    Request::Council(roster::message::Request { number: 7, cluster: None, database, mark: 9, question })
+    Request::Council(roster::message::Request { number: 7, cluster: None, database, mark: 9, question }, None)
 }
 
 fn page(version: Version) -> Response {
@@ -59,7 +59,7 @@ fn page(version: Version) -> Response {
     let database = Some(DatabaseId([5; 16]));
     let page =
         Page { database, closed: vec![dot], names: vec![part], next: None, ready: true, history: None };
-    Response::Catalog(catalog::message::Response::Page(page))
+    Response::Catalog(catalog::message::Response::Page(page), None)
 }
 
 fn compared() -> Response {
@@ -68,14 +68,14 @@ fn compared() -> Response {
         seen.insert(version(sequence).dot);
     }
     let compared = CompareResponse { database: None, answered: 1, splits: vec![], listed: vec![], seen };
-    Response::Catalog(catalog::message::Response::Compared(compared))
+    Response::Catalog(catalog::message::Response::Compared(compared), None)
 }
 
 fn later(why: &str) -> Response {
     let (database, answer) = (DatabaseId([4; 16]), Answer::Later { why: why.to_owned() });
     let response =
         roster::message::Response { number: 7, constants: None, members: 3, database, mark: 9, answer };
-    Response::Council(response)
+    Response::Council(response, None)
 }
 
 fn encoded() -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
@@ -94,10 +94,13 @@ fn response(bytes: &[u8]) -> Option<Response> {
 
 #[test]
 fn each_message_says_whether_it_is_of_the_catalog_or_the_council() {
-    let requests = [pushed(version(1)), joining("eu"), batch(version(1))];
+    let mark = Some(Mark { database: DatabaseId([4; 16]), count: 9 });
+    let marked = Request::Batch(batch(version(1)).of_catalog().to_vec(), mark);
+    let requests = [pushed(version(1)), joining("eu"), batch(version(1)), marked];
     let (kind, read) = (|r: &Request| format!("{r:?}"), |bytes: &[u8]| Request::from_bytes(bytes).ok());
     vectors::hold(MESSAGES, "replica.request", &requests, kind, Request::to_bytes, read);
-    let responses = [page(version(1)), later("busy"), voted()];
+    let marked = Response::Batch(vec![catalog::message::Response::Voted], mark);
+    let responses = [page(version(1)), later("busy"), voted(), marked];
     let (kind, read) = (|r: &Response| format!("{r:?}"), |bytes: &[u8]| Response::from_bytes(bytes).ok());
     vectors::hold(MESSAGES, "replica.response", &responses, kind, Response::to_bytes, read);
 }
@@ -145,7 +148,7 @@ fn the_entry_point_refuses_what_catalog_and_council_would() {
 fn a_question_expires_with_its_sender_and_a_push_does_not() {
     let is_expired = |request, secs| {
         let from = council::Peer { node: "a".parse().unwrap(), key: [1; 32] };
-        Input::Request { from, token: 0, request: Request::Catalog(request) }
+        Input::Request { from, token: 0, request: Request::Catalog(request, None) }
             .is_expired(Duration::from_secs(secs))
     };
     let pull =

@@ -53,7 +53,7 @@ impl Council {
         match request.question {
             Question::Hello { nonce } => Ok(Answer::Hello {
                 nonce,
-                remembered: self.remembered.get(&from.node).copied(),
+                remembered: self.mark_of(&from.node),
                 is_unproved: (!self.proof.proved).then_some(true),
             }),
             Question::Join { entry, replication_factor, ring_version } => {
@@ -342,9 +342,8 @@ impl Council {
         }
         match (request.kind, response.answer) {
             (Kind::Hello, Answer::Hello { nonce, remembered, is_unproved }) if nonce == self.proof.nonce => {
-                let ahead = remembered.is_some_and(|m| m.database == self.database && m.count > self.mark);
-                if ahead && !Bug::KeepDatabaseIdWhenBehind.is_planted() {
-                    return self.replace_database(storage);
+                if remembered.is_some_and(|mark| self.is_behind(mark)) {
+                    return self.replace_older_copy(storage);
                 }
                 self.proof.agree(from, response.database, is_unproved != Some(true));
             }

@@ -11,7 +11,7 @@ use super::held::{
 use super::propose::MAX_WANTED;
 use super::{Bootstrap, Council, Event};
 use crate::roster::paxos::Acceptor;
-use crate::roster::{Change, Constants, DecidedRoster, Reason};
+use crate::roster::{Change, Constants, DecidedRoster, Reason, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage};
 
@@ -45,6 +45,7 @@ impl Council {
             self.wake = self.wake.min(until);
         }
         self.remembered_writes += self.remembered.store_if_due(storage, self.now)?;
+        self.mark_step = self.present_mark_step();
         self.commit_mark(storage)
     }
 
@@ -70,6 +71,7 @@ impl Council {
         decided: DecidedRoster,
         floor: Option<Seen>,
     ) -> Result<()> {
+        let is_superseded = self.is_superseded_in(&decided.roster);
         let before = self.held.take();
         debug_assert!(before.iter().all(|old| old.number() <= decided.roster.number), "no roster is undone");
         let held = CurrentRoster::new(decided, before);
@@ -107,15 +109,22 @@ impl Council {
         self.next_cover = self.now;
         self.refused = None;
         self.postponed = None;
-        Ok(())
+        if is_superseded { self.replace_older_copy(storage) } else { Ok(()) }
+    }
+
+    /// Whether the later roster `next` binds a successor of this database, as after a second restore of one snapshot.
+    fn is_superseded_in(&self, next: &Roster) -> bool {
+        let entry = next.members.get(&self.config.node).filter(|entry| entry.key == self.config.key);
+        self.roster().is_some_and(|roster| self.is_bound(roster))
+            && entry.is_some_and(|entry| entry.database != self.database)
     }
 
     /// Gives the database a new id, and discards the promises, confirmations and removals of the old one.
     pub(super) fn replace_database(&mut self, storage: &mut dyn Storage) -> Result<()> {
-        self.database = match std::mem::replace(&mut self.drawn_here, true) {
-            false => self.config.fresh_database,
-            true => DatabaseId(self.rng.u128(..).to_be_bytes()),
-        };
+        // A snapshot with memory repeats the generator's numbers, but not the exact time of an event.
+        self.rng.seed(self.rng.get_seed() ^ self.now.as_micros());
+        self.database = DatabaseId(self.rng.u128(..).to_be_bytes());
+        self.drawn_here = true;
         self.proof.proved = false;
         self.confirmation = None;
         self.caught_up = None;

@@ -21,10 +21,6 @@ use crate::roster::{DecidedRoster, Entry, Phase, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, StorageError, Table, to_record};
 
-/// By how much a transaction raises the mark, except by 1 just after a start. A restored node writes while it catches up,
-/// and must not overtake the mark that a member remembers before that member has answered.
-const MARK_STEP: u64 = 1 << 16;
-
 /// The current roster, and the state derived from it.
 #[derive(Debug)]
 pub(super) struct CurrentRoster {
@@ -354,7 +350,7 @@ impl Council {
     /// Raises the mark, once in every transaction in which anything was written.
     pub(super) fn commit_mark(&mut self, storage: &mut dyn Storage) -> Result<()> {
         if std::mem::take(&mut self.marked) {
-            self.mark = self.mark.saturating_add(if self.is_past_start() { MARK_STEP } else { 1 });
+            self.mark = self.mark.saturating_add(self.mark_step);
             storage.put_record(Table::Council, MARK, Some(&to_record(self.mark)))?;
             self.remembered.store(storage)?;
         }

@@ -6,6 +6,10 @@
 //! roster, this node included, has answered this start's nonce without remembering a greater mark. Nodes that were
 //! restored together cannot expose each other. So if that majority needs an unproved member, the others get time to
 //! object.
+//!
+//! The proof can be wrong: the member that knows better may be off, or the process may have been put back in time with its
+//! memory. So every message between replicas carries its receiver's mark as the sender remembers it. A node that is behind
+//! learns that before it answers, and proves nothing to that sender.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,15 +19,23 @@ use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::Council;
 use super::held::majority_of_members;
+use super::{Council, Event};
 use crate::roster::Roster;
+use crate::roster::message::Mark;
+use crate::storage::{Result, Storage};
 
 /// How long a majority of unproved members waits for a member that gossip does not show.
 const WAIT_FOR_UNSEEN: Duration = Duration::from_secs(3);
 
 /// The longest wait for a member that has not answered.
 const WAIT_FOR_ANY: Duration = Duration::from_secs(30);
+
+/// By how much a transaction raises the mark. A restored node goes on writing, and must not overtake the mark that a member
+/// remembers before that member has spoken. So the mark grows slowly just after a start, and while a member is away.
+const STEP_AT_START: u64 = 1;
+const STEP_IN_OUTAGE: u64 = 1 << 12;
+const STEP_WITH_ALL: u64 = 1 << 26;
 
 /// The responses to this start's nonce.
 #[derive(Debug)]
@@ -93,8 +105,36 @@ impl Council {
         }
     }
 
+    /// Whether a member remembers a later state of this database.
+    pub(super) fn is_behind(&self, remembered: Mark) -> bool {
+        remembered.database == self.database
+            && remembered.count > self.mark
+            && !Bug::KeepDatabaseIdWhenBehind.is_planted()
+    }
+
+    /// Gives the database a new id, because it has turned out to be an older copy.
+    pub(super) fn replace_older_copy(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        if self.proof.proved {
+            self.events.push_back(Event::RolledBack);
+        }
+        self.replace_database(storage)
+    }
+
+    /// By how much a transaction raises the mark now.
+    pub(super) fn present_mark_step(&self) -> u64 {
+        if !self.is_past_start() {
+            return STEP_AT_START;
+        }
+        let mut members = self.roster().into_iter().flat_map(|roster| &roster.members);
+        if members.all(|(id, entry)| self.presence.sees_live(id, entry)) {
+            STEP_WITH_ALL
+        } else {
+            STEP_IN_OUTAGE
+        }
+    }
+
     /// Whether all members have answered this start's nonce, or a majority has and the others have had their time.
-    pub(super) fn is_past_start(&self) -> bool {
+    fn is_past_start(&self) -> bool {
         let all_agreed = || self.roster().is_some_and(|roster| self.yet_to_agree(roster).next().is_none());
         self.proof.proved && (self.now.since(self.proof.began) >= WAIT_FOR_ANY || all_agreed())
     }

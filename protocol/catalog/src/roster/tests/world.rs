@@ -377,7 +377,7 @@ impl World {
                 }
             }
             Event::Refused(why) => self.refusals.push((index, why)),
-            Event::FloorKnown | Event::DatabaseReplaced(_) => {}
+            Event::FloorKnown | Event::DatabaseReplaced(_) | Event::RolledBack => {}
         }
     }
 

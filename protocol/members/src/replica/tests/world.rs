@@ -172,7 +172,7 @@ impl World {
 
     /// Whether a node read a damaged row for this answer.
     fn meets_damage(&self, node: usize, response: &Response) -> bool {
-        let Response::Catalog(message::Response::Page(page)) = response else { return false };
+        let Response::Catalog(message::Response::Page(page), _) = response else { return false };
         self.damaged.get(&node).is_some_and(|name| page.names.iter().any(|part| part.name.as_str() == *name))
     }
 
