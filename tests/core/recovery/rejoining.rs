@@ -91,11 +91,22 @@ async fn two_nodes_from_snapshots_rejoin_with_the_later_files() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &with(&[])).await?;
     let operator = Operator::of(&cluster.nodes[0])?;
     let mut stored = write(&cluster, "before", 3, 100).await?;
+    // The snapshots are taken during an upload.
+    let gateway = &cluster.nodes[1];
+    gateway.put("film", "replaced").await?;
+    let film = random_bytes(1, 5 << 20);
+    let (sender, pieces) = futures::channel::mpsc::unbounded();
+    let upload = gateway.client().put(gateway.file_url("film")).body(reqwest::Body::wrap_stream(pieces));
+    let upload = tokio::spawn(upload.send());
+    sender.unbounded_send(anyhow::Ok(film.clone()))?;
+    eventually("the upload has begun", async || !gateway.chunk_files().is_empty()).await?;
     for node in &cluster.nodes[1..] {
         node.signal("STOP")?;
         operator.run(0, &format!("cp -a {} {}", node.data.display(), node.id))?;
         node.signal("CONT")?;
     }
+    drop(sender);
+    upload.await??.error_for_status()?;
     operator.run(0, "echo later | kepler put --durability all - later")?;
     stored.extend(write(&cluster, "after", 3, 100).await?);
     // The survivor learns a node's mark with some later datagram, and for certain when that node starts and greets it.
@@ -104,16 +115,23 @@ async fn two_nodes_from_snapshots_rejoin_with_the_later_files() -> Result<()> {
         cluster.nodes[at].start()?;
         cluster.settle().await?;
     }
-    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    kill_all(&mut cluster);
     for node in &mut cluster.nodes[1..] {
         operator.run(0, &format!("rm -r {0}; mv {1} {0}", node.data.display(), node.id))?;
         node.start()?;
     }
+    for node in &cluster.nodes[1..] {
+        eventually("the restored nodes confirm each other", async || node.is_ready().await).await?;
+    }
+    cluster.nodes[0].start()?;
     for node in &cluster.nodes {
         await_reason(node, "on node-a: kepler cluster forget --lost node-b node-c").await?;
     }
     forget(&operator, "forget_the_restored").await?;
     cluster.settle().await?;
-    ensure!(cluster.nodes[2].get("later").await? == "later\n");
+    for node in &cluster.nodes {
+        ensure!(node.get("later").await? == "later\n");
+        ensure!(node.get("film").await? == film, "{} has lost the upload", node.id);
+    }
     read_all(&cluster, &stored).await.map(drop)
 }
