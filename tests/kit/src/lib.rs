@@ -6,7 +6,7 @@
 //! | [`network`] | latency, loss, duplicates, cuts and partitions: when a message arrives, if at all |
 //! | [`chance`] | probabilities, and crashes before or after a commit |
 //! | [`memory`], [`conformance`] | a catalog's storage in memory, and the check that another storage behaves like it |
-//! | [`effort`] | how many seeds a test runs, and the search for a seed that finds a planted bug |
+//! | [`effort`] | the seeds and situations that a test runs, and the search for a seed that finds a planted bug |
 //! | [`fuzz`] | noise and damaged messages that every parser must bear |
 //! | [`samples`] | members for tests that do not care about the details |
 //! | [`vectors`] | the files of `tests/vectors`, and the check that messages still have those bytes |

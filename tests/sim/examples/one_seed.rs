@@ -1,4 +1,4 @@
-//! Runs one seed and prints what came of it: `cargo run -p kepler-sim --example one_seed 17`.
+//! Runs one seed on three nodes, and prints what came of it: `cargo run -p kepler-sim --example one_seed 17`.
 
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan};

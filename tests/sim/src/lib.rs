@@ -29,7 +29,7 @@ pub mod world;
 #[cfg(test)]
 mod toy;
 
-pub use kepler_testkit::effort::full_or;
+pub use kepler_testkit::effort::{full_or, seeds};
 pub use kepler_testkit::network;
 use node::{Node, Setup};
 use run::{Plan, Report};

@@ -265,6 +265,7 @@ impl<P: Process> Run<P> {
             self.world.nodes.iter().map(|n| n.durable.busiest()).fold(self.thrown.busiest, u64::max);
         Report {
             violations: self.ledger.violations,
+            runs: 1,
             trace: self.world.trace.value(),
             state: state.value(),
             simulated: self.world.now().since(Instant::ZERO),
@@ -282,6 +283,8 @@ impl<P: Process> Run<P> {
                 self.rosters.removed.saturating_sub(self.rosters.left + forgotten),
             ],
             rot: [self.harm.rotted, self.world.nodes.iter().map(|n| n.durable.set_aside()).sum()],
+            admitted: self.rosters.admitted.len(),
+            recodings: self.rosters.recodings,
             rebound: self.rosters.rebound,
             stayed: self.harm.stayed,
             busiest,

@@ -1,7 +1,5 @@
 //! Random problems overlap on one, two and three nodes, with restarts, partitions, full disks and a receiver that some nodes
 //! cannot reach. The judge reads only the messages, as the owner does.
-//!
-//! `SEEDS` sets the number of seeds for each size, and `SEED` the first.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod owner;
@@ -39,7 +37,7 @@ struct Fault {
     during: Range<u64>,
 }
 
-fn plan(seed: u64, size: usize) -> Vec<Fault> {
+fn plan(seed: u64, size: usize, count: usize) -> Vec<Fault> {
     use Kind::{CutOff, Down, FailedDisk, Full, LateBackup, Offline};
     let mut rng = fastrand::Rng::with_seed(seed);
     let fault = |_| {
@@ -50,7 +48,7 @@ fn plan(seed: u64, size: usize) -> Vec<Fault> {
         let longest = rng.choice([120, 2 * AFTER, 4 * HOUR, 4 * HOUR]).unwrap();
         Fault { kind, subject: rng.usize(..size), during: begin..begin + rng.u64(TICK..longest) }
     };
-    (0..2 + seed % 15).map(fault).collect()
+    (0..count).map(fault).collect()
 }
 
 fn faults_at(plan: &[Fault], seconds: u64) -> Faults {
@@ -68,9 +66,9 @@ fn faults_at(plan: &[Fault], seconds: u64) -> Faults {
     }
 }
 
-/// Runs one seed, and returns the first promise that was broken.
-fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
-    let plan = plan(seed, size);
+/// Runs one seed with `count` faults on `size` nodes, and returns the first promise that was broken.
+fn run(seed: u64, size: usize, count: usize, flaw: Option<Flaw>) -> Result<(), String> {
+    let plan = plan(seed, size, count);
     let mut world = World::new(seed, size, flaw);
     let mut owner = Owner::new(size);
     let calm_from = plan.iter().map(|fault| fault.during.end).max().unwrap();
@@ -98,10 +96,12 @@ fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
 
 #[test]
 fn every_lasting_problem_is_announced_with_its_end() {
-    for seed in seeds(15, 4) {
-        for size in 1..=3 {
-            if let Err(broken) = run(seed, size, None) {
-                panic!("seed {seed} on {size} nodes: {broken}\n{:?}", plan(seed, size));
+    for size in 1..=3 {
+        for count in [2, 6, 16] {
+            for seed in seeds(5, 1) {
+                if let Err(broken) = run(seed, size, count, None) {
+                    panic!("seed {seed} on {size} nodes: {broken}\n{:?}", plan(seed, size, count));
+                }
             }
         }
     }
@@ -109,14 +109,14 @@ fn every_lasting_problem_is_announced_with_its_end() {
 
 #[test]
 fn planted_flaws_are_found() {
-    for (flaw, known, verdict) in [
-        (Flaw::OnlyTheWorst, 2, "not announced"),
-        (Flaw::NoRecords, 13, "no end"),
-        (Flaw::NoRecords, 3, "too many"),
-        (Flaw::SilentMembersVanish, 4, "a false end"),
+    for (flaw, count, known, verdict) in [
+        (Flaw::OnlyTheWorst, 4, 2, "not announced"),
+        (Flaw::NoRecords, 15, 13, "no end"),
+        (Flaw::NoRecords, 5, 3, "too many"),
+        (Flaw::SilentMembersVanish, 6, 4, "a false end"),
     ] {
         find_seed(flaw, known, 200, |seed| {
-            run(seed, 3, Some(flaw)).err().filter(|broken| broken.starts_with(verdict))
+            run(seed, 3, count, Some(flaw)).err().filter(|broken| broken.starts_with(verdict))
         });
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_catalog::command::{Command, Consistency, Outcome, Precondition, Refusal};
 use kepler_catalog::storage::Storage;
 use kepler_catalog::{Electorate, Step};
-use kepler_testkit::effort::seeds;
+use kepler_testkit::effort::{seeds, with_seeds};
 use kepler_types::durability::Durability;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -537,8 +537,8 @@ fn a_writer_that_is_taken_off_the_roster_while_it_publishes_tells_how_many_answe
 }
 
 /// A run under mixed faults. Returns the first violation as an error.
-fn storm(seed: u64) -> Result<usize, String> {
-    let mut net = Net::new(seed, 3 + (seed % 3) as usize, 3);
+fn storm(seed: u64, nodes: usize) -> Result<usize, String> {
+    let mut net = Net::new(seed, nodes, 3);
     let mut workload = Workload::new(4, 2, [0.2, 0.1, 0.25, 0.1]);
     for _ in 0..4 {
         net.loss = if net.rng.bool() { 0.05 } else { 0.0 };
@@ -561,8 +561,8 @@ fn storm(seed: u64) -> Result<usize, String> {
 #[test]
 fn acknowledged_writes_survive_storms_and_catalogs_end_equal() {
     let mut acked = 0;
-    for seed in seeds(16, 16) {
-        acked += storm(seed).unwrap();
+    for (nodes, seed) in with_seeds(3..=5, seeds(5, 5)) {
+        acked += storm(seed, nodes).unwrap();
     }
     assert!(acked > 500, "only {acked} writes were acknowledged");
 }
@@ -588,8 +588,8 @@ fn no_acknowledged_write_is_lost_with_the_databases_of_a_minority() {
 #[test]
 fn two_conditional_writers_on_one_base_never_both_succeed() {
     let (mut one, mut none) = (0, 0);
-    for seed in seeds(1000, 250) {
-        let mut net = Net::new(seed, 3 + (seed % 3) as usize, 3);
+    for (nodes, seed) in with_seeds(3..=5, seeds(330, 85)) {
+        let mut net = Net::new(seed, nodes, 3);
         let file = name("x");
         let base = dot_of(&net.put(0, &file, 1, NONE, QUORUM));
         net.loss = [0.0, 0.1, 0.3][net.rng.usize(..3)];

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kepler_chunks::replicator::Config;
 use kepler_testkit::chance::PERCENT;
-use kepler_testkit::effort::seeds;
+use kepler_testkit::effort::{seeds, with_seeds};
 use kepler_types::planted::Bug;
 
 use super::world::{LIMITS, World, chunk, quick};
@@ -100,9 +100,9 @@ fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_agai
 /// A node that has just received a replica does not know that others lack it, so no holder relies on that node.
 #[test]
 fn health_is_not_ok_while_one_of_two_blank_disks_lacks_anything() {
-    let wrong: Vec<String> =
-        seeds(3, 1).filter_map(|seed| refill_all(seed, 1 + 10 * seed as u32, 0, &[1, 2]).err()).collect();
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    for (lag, seed) in with_seeds([1, 11, 21], seeds(2, 1)) {
+        assert_eq!(refill_all(seed, lag, 0, &[1, 2]), Ok(()), "seed {seed}, lag {lag}");
+    }
 }
 
 /// The slow run without its bug also shows that a round soon after the repair resolves what the first rounds left unknown.
@@ -233,9 +233,9 @@ mod scenarios {
     /// An overloaded node answers late or never. Its known missing replicas are still counted and sent.
     #[test]
     fn what_a_busy_node_lacks_is_not_forgotten_while_it_does_not_answer() {
-        let wrong: Vec<String> =
-            seeds(3, 1).filter_map(|seed| refill_all(seed, 10, 5 * PERCENT, &[2]).err()).collect();
-        assert!(wrong.is_empty(), "{wrong:#?}");
+        for seed in seeds(3, 1) {
+            assert_eq!(refill_all(seed, 10, 5 * PERCENT, &[2]), Ok(()), "seed {seed}");
+        }
     }
 
     /// The same with more unrecoverable chunks than the queue holds. The others are fetched, and all lost ones are counted.

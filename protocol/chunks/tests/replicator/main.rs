@@ -17,7 +17,7 @@ use kepler_api as api;
 use kepler_chunks::replicator::{Event, Input};
 use kepler_chunks::throttle::Pace;
 use kepler_testkit::chance::PERCENT;
-use kepler_testkit::effort::{find_seed, seeds};
+use kepler_testkit::effort::{find_seed, seeds, with_seeds};
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
@@ -296,11 +296,10 @@ fn nothing_is_deleted_while_too_many_are_dead() {
 }
 
 /// Minutes of crashes, deaths, wrong views, uploads and deletes, followed by a quiet period.
-fn chaos(seed: u64, minutes: u64) -> World {
-    let mut world = World::new(seed, 3 + (seed % 4) as usize);
+fn chaos(seed: u64, nodes: usize, minutes: u64) -> World {
+    let mut world = World::new(seed, nodes);
     world.run(SECOND);
     world.network.usual.loss = 5 * PERCENT;
-    let nodes = world.nodes.len();
     let mut dots = Vec::new();
     let mut number = 0;
     let mut dead: Vec<(usize, Instant)> = Vec::new();
@@ -387,10 +386,10 @@ fn judge(world: &mut World) -> Result<(), String> {
 
 #[test]
 fn copies_end_where_they_belong_whatever_happened() {
-    for seed in seeds(30, 7) {
-        let mut world = chaos(seed, 5);
+    for (nodes, seed) in with_seeds(3..=6, seeds(8, 2)) {
+        let mut world = chaos(seed, nodes, 5);
         if let Err(why) = judge(&mut world) {
-            panic!("seed {seed}: {why}");
+            panic!("seed {seed}, {nodes} nodes: {why}");
         }
     }
 }
@@ -452,7 +451,7 @@ fn found(bug: Bug, known: u64, budget: u64, trial: fn(u64) -> Result<(), String>
 }
 
 fn chaotic(seed: u64) -> Result<(), String> {
-    judge(&mut chaos(seed, 5))
+    judge(&mut chaos(seed, 3, 5))
 }
 
 #[test]

@@ -147,7 +147,7 @@ impl<P: Process> Run<P> {
             self.rosters.held(place, number, now);
             if number > self.rosters.number {
                 let databases = process.databases();
-                self.adopted(number, databases, process.copies());
+                self.adopted(number, databases, process.redundancy(), process.copies());
             }
         }
     }

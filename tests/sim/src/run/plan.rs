@@ -15,7 +15,7 @@ use crate::rng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Decides everything else.
+    /// Chooses the faults, the requests and their timing.
     pub seed: u64,
     pub nodes: usize,
     /// How long things go wrong.
@@ -39,11 +39,11 @@ pub struct Options {
 }
 
 impl Options {
-    /// The options that CI runs for a seed: three to five nodes, a minute and a half of chaos.
+    /// Three nodes, and a minute and a half of chaos.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
-            nodes: [3, 3, 3, 4, 5][(seed % 5) as usize],
+            nodes: 3,
             chaos: Duration::from_secs(90),
             budget: Budget::default(),
             workload: Workload::default(),

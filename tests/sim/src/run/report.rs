@@ -3,12 +3,16 @@
 use std::fmt;
 use std::time::Duration;
 
+use kepler_types::shard::Redundancy;
+
 use crate::invariants::Violation;
 
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// What was broken; empty if nothing.
     pub violations: Vec<Violation>,
+    /// How many runs these figures are the sum of.
+    pub runs: u64,
     /// The fingerprint of all that happened.
     pub trace: u64,
     /// The fingerprint of the state in the end.
@@ -33,6 +37,10 @@ pub struct Report {
     pub gone: [u64; 3],
     /// Copies made rotten or lost, and copies set aside.
     pub rot: [u64; 2],
+    /// The nodes that were on some roster before the faults ended.
+    pub admitted: usize,
+    /// The scheme and the copies after each change of the redundancy that took effect before the faults ended.
+    pub recodings: Vec<(Redundancy, usize)>,
     /// Databases of members that stayed members, dropped by rosters.
     pub rebound: u64,
     /// How often who was leaving stayed after all.
@@ -64,6 +72,7 @@ impl Report {
     /// Adds another run's figures; its violations too.
     pub fn add(&mut self, other: &Self) {
         self.violations.extend(other.violations.iter().cloned());
+        self.runs += other.runs;
         self.simulated += other.simulated;
         self.faults += other.faults;
         self.messages += other.messages;
@@ -105,9 +114,10 @@ impl fmt::Display for Report {
         let [ok, fail, unknown] = self.operations;
         write!(
             f,
-            "{hours:.2} h simulated, {} faults, {} operations ({ok} ok, {fail} failed, {unknown} unknown), \
+            "{} runs, {hours:.2} h simulated, {} faults, {} operations ({ok} ok, {fail} failed, {unknown} unknown), \
              {} rosters, {} messages ({} lost or doubled), {} forged, {} events, {} copies sent, {} owed ones delivered, {} released, \
              {} collected, {} rotted, {} set aside, {} databases dropped, {} left, {} stayed after all, {} forgotten, {} given up, {} % of the cap at most in a second, {} files moved, catalogs equal {:.1} s after healing at most, {} excused, {} violations",
+            self.runs,
             self.faults,
             ok + fail + unknown,
             self.rosters,

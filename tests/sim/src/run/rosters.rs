@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_types::identity::DatabaseId;
+use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
@@ -33,6 +34,12 @@ pub(super) struct Rosters {
     pub(super) dropped: BTreeSet<Dot>,
     /// How many databases of members that stayed were dropped.
     pub(super) rebound: u64,
+    /// The scheme and the copies of the greatest roster.
+    redundancy: (Redundancy, usize),
+    /// What that became at each change before the faults ended, unless the members changed with it.
+    pub(super) recodings: Vec<(Redundancy, usize)>,
+    /// The nodes that were on some roster before the faults ended.
+    pub(super) admitted: BTreeSet<Place>,
 }
 
 impl Rosters {
@@ -71,8 +78,22 @@ impl<P: Process> Run<P> {
 
     /// A node holds a greater roster. Who is taken off it counts as lost: what only such members know may come back as
     /// conflicts.
-    pub(super) fn adopted(&mut self, number: u64, databases: BTreeMap<Place, DatabaseId>, copies: usize) {
+    pub(super) fn adopted(
+        &mut self,
+        number: u64,
+        databases: BTreeMap<Place, DatabaseId>,
+        scheme: Redundancy,
+        copies: usize,
+    ) {
         let members: BTreeSet<Place> = databases.keys().copied().collect();
+        let redundancy = (scheme, copies);
+        if !self.healed {
+            self.rosters.admitted.extend(&members);
+            if redundancy != self.rosters.redundancy && members == self.rosters.members {
+                self.rosters.recodings.push(redundancy);
+            }
+        }
+        self.rosters.redundancy = redundancy;
         // A chunk that is placed now is placed for this N.
         self.began_with.values_mut().for_each(|replicas| *replicas = (*replicas).min(copies));
         let gone = self.rosters.members.difference(&members).count() as u64;

@@ -61,6 +61,8 @@ pub struct TrialReport {
     pub violations: Vec<Violation>,
     /// The summaries that were judged. The first is from before any fault, and the last from after they have ended.
     pub summaries: Vec<Summary>,
+    /// Whether the [`ClusterChange`] took place. That of [`SummaryTrial::run`] is a new disk.
+    pub has_changed: bool,
 }
 
 impl SummaryTrial {
@@ -94,7 +96,8 @@ impl SummaryTrial {
         run.end_outages();
         run.advance(Duration::from_secs(60));
         summaries.push(run.judge_summary(0, alter));
-        TrialReport { violations: run.ledger.violations, summaries }
+        let has_changed = run.has_undergone(ClusterChange::NewDisk);
+        TrialReport { violations: run.ledger.violations, summaries, has_changed }
     }
 
     /// Switches the first machine off when a slow change has run for the time `after`, and restarts the others during its outage.
@@ -136,7 +139,8 @@ impl SummaryTrial {
         run.end_outages();
         run.advance(Duration::from_secs(90));
         summaries.push(run.judge_summary(1, |_| ()));
-        TrialReport { violations: run.ledger.violations, summaries }
+        let has_changed = run.has_undergone(change);
+        TrialReport { violations: run.ledger.violations, summaries, has_changed }
     }
 }
 
@@ -151,6 +155,24 @@ fn strength_claimed_by(health: &Health) -> usize {
 impl Run<Node> {
     fn places_that_are_up(&self, is_up: bool) -> Vec<Place> {
         (0..self.world.nodes.len()).filter(|place| self.world.is_up(*place) == is_up).collect()
+    }
+
+    fn has_undergone(&self, change: ClusterChange) -> bool {
+        match change {
+            ClusterChange::Joins(_) => self.rosters.members.len() == self.world.nodes.len(),
+            ClusterChange::NewDisk => self.rosters.rebound > 0,
+            ClusterChange::Redundancy(goal) => {
+                self.rosters.recodings.last().is_some_and(|(scheme, copies)| {
+                    *scheme == goal.redundancy
+                        && goal.copies.is_none_or(|wanted| usize::from(wanted) == *copies)
+                })
+            }
+            ClusterChange::Leave(place) => {
+                self.harm.leavers.contains(&place) || self.harm.left.contains_key(&place)
+            }
+            // No node can refuse this one.
+            ClusterChange::FailingWrites => true,
+        }
     }
 
     fn replace_disk(&mut self, place: Place) {

@@ -1,7 +1,6 @@
 //! Erasure coding under mixed faults: coded writes, deduplication hits, reads from shards, and an operator who changes the
 //! redundancy about every half minute. In the end every needed chunk is exactly one piece on each owner.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use kepler_api::Durability;
@@ -18,6 +17,7 @@ use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
 
 use crate::search::found;
+use crate::sweep::{as_planned, short, sweep};
 
 const COPIES: Redundancy = Redundancy::Copies;
 pub const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
@@ -34,6 +34,19 @@ pub fn setup() -> Setup {
     }
 }
 
+/// A cluster's number of nodes, and the redundancies that its operator asks for in turn.
+pub type Shape = (usize, &'static [Redundancy]);
+
+/// 2+1 throughout.
+const STEADY: [Shape; 3] = [(4, &[TWO]), (5, &[TWO]), (3, &[TWO])];
+
+/// Conversions. Without 2+1, no release may leave a margin below two.
+pub const CONVERTING: [Shape; 4] =
+    [(4, &[TWO, COPIES]), (6, &[FOUR, COPIES]), (7, &[FOUR, TWO]), (6, &[COPIES, TWO, FOUR])];
+
+/// With and without conversions, on enough nodes that one can leave.
+pub const CHANGING: [Shape; 2] = [(5, &[TWO]), (5, &[TWO, COPIES])];
+
 /// Crashes, partitions, failing disks and a node that loses its state again and again, with absences of up to 90 s.
 pub fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
     let mut options =
@@ -43,82 +56,72 @@ pub fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
     options
 }
 
-/// 2+1 throughout, on three to five nodes.
-pub fn steady(seed: u64) -> Options {
-    let mut options = mixed(seed, [4, 5, 3][(seed % 3) as usize], &[TWO]);
+/// The same while files are moved and copied.
+pub fn moving((nodes, forms): Shape, seed: u64) -> Options {
+    let mut options = mixed(seed, nodes, forms);
     options.workload.moves = Some(Duration::from_secs(10));
     options
 }
 
-/// Conversions. Without 2+1, no release may leave a margin below two.
-pub fn converting(seed: u64) -> Options {
-    match seed % 4 {
-        0 => mixed(seed, 4, &[TWO, COPIES]),
-        1 => mixed(seed, 6, &[FOUR, COPIES]),
-        2 => mixed(seed, 7, &[FOUR, TWO]),
-        _ => mixed(seed, 6, &[COPIES, TWO, FOUR]),
-    }
-}
-
 /// Members join late, leave, and are forgotten.
-pub fn changing(seed: u64) -> Options {
-    let mut options = mixed(seed, 5, if seed.is_multiple_of(2) { &[TWO] } else { &[TWO, COPIES] });
+pub fn changing((nodes, forms): Shape, seed: u64) -> Options {
+    let mut options = mixed(seed, nodes, forms);
     (options.late, options.budget.operators, options.budget.drains) = (1, true, true);
     options.budget.every = Duration::from_secs(8);
     options
 }
 
 /// Shards and copies rot and vanish, one of each chunk at most, and no disk is lost beside them.
-fn rotting(seed: u64) -> Options {
-    let mut options = converting(seed);
+fn rotting((nodes, forms): Shape, seed: u64) -> Options {
+    let mut options = mixed(seed, nodes, forms);
     (options.budget.rot, options.budget.losses, options.budget.every) = (true, 0, Duration::from_secs(7));
     options
 }
 
-/// Runs the seeds, prints those that break something, and fails if any does.
-pub fn sweep(title: &str, seeds: Range<u64>, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
-    let mut sum = Report::default();
-    for seed in seeds {
-        let report = run(&plan(seed), setup);
-        if let Some(violation) = report.violations.first() {
-            println!("{title}, {violation}");
-        }
-        sum.add(&report);
-    }
-    println!("{title}: {sum}; coded, hits and decoded: {:?}; {} margins compared", sum.coded, sum.margins);
-    assert!(sum.violations.is_empty(), "{title}: {}", sum.violations[0]);
-    sum
+/// Whether chunks were written as shards.
+pub fn has_coded(report: &Report) -> bool {
+    report.coded[0] > 0
+}
+
+/// Whether pieces were made, and others were released for them.
+pub fn has_converted(report: &Report) -> bool {
+    let [sent, released, _] = report.copies;
+    sent > 0 && released > 0
 }
 
 #[test]
 fn coded_writes_survive_mixed_faults_and_end_as_complete_stripes() {
-    let sum = sweep("2+1", seeds(120, 1), setup(), |seed| Plan::new(steady(seed)));
-    assert!(sum.coded.iter().all(|count| *count > 15), "hardly anything was coded: {:?}", sum.coded);
+    let plan = |shape, seed| Plan::new(short(moving(shape, seed)));
+    sweep(STEADY, &seeds(40, 1), setup(), plan, |report| report.coded.iter().all(|count| *count > 0));
 }
 
 #[test]
 fn conversions_keep_the_margin_of_the_weaker_scheme_under_mixed_faults() {
-    let sum = sweep("conversions", seeds(120, 1), setup(), |seed| Plan::new(converting(seed)));
-    assert!(sum.coded[0] > 20 && sum.copies.iter().all(|count| *count > 100), "hardly any conversion: {sum}");
+    let plan = |(nodes, forms): Shape, seed| Plan::new(short(mixed(seed, nodes, forms)));
+    sweep(CONVERTING, &seeds(30, 1), setup(), plan, has_converted);
 }
 
 #[test]
 fn shards_follow_members_that_join_leave_and_are_forgotten() {
     let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
-    let sum = sweep("changing members", seeds(120, 1), setup, |seed| Plan::new(changing(seed)));
-    assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
+    sweep(CHANGING, &seeds(60, 1), setup, |shape, seed| Plan::new(short(changing(shape, seed))), has_coded);
 }
 
 #[test]
 fn rotten_shards_are_rebuilt() {
-    let sum = sweep("rot", seeds(80, 1), setup(), |seed| Plan::new(rotting(seed)));
-    assert!(sum.rot.iter().all(|count| *count > 2), "hardly anything rotted: {sum}");
+    sweep(
+        CONVERTING,
+        &seeds(20, 1),
+        setup(),
+        |shape, seed| Plan::new(short(rotting(shape, seed))),
+        has_coded,
+    );
 }
 
 #[test]
 fn health_reports_the_margin_that_is_left_while_members_are_down() {
-    let sum = sweep("members down", seeds(20, 2), setup(), |seed| {
-        let (nodes, forms): (_, &[_]) = if seed.is_multiple_of(2) { (3, &[TWO]) } else { (6, &[FOUR]) };
+    let table: [Shape; 2] = [(3, &[TWO]), (6, &[FOUR])];
+    let plan = |(nodes, forms): Shape, seed| {
         let mut plan = Plan::new(mixed(seed, nodes, forms));
         plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
         let at = |secs| Instant::ZERO + Duration::from_secs(secs);
@@ -128,12 +131,12 @@ fn health_reports_the_margin_that_is_left_while_members_are_down() {
             plan.faults.push((at(40 + 60 * place as u64), kill));
         }
         plan
-    });
-    assert!(sum.margins > 100, "hardly any margin was compared: {}", sum.margins);
+    };
+    sweep(table, &seeds(10, 1), setup(), plan, |report| report.margins > 20);
 }
 
 /// One disk fills up, and then another node dies. Both last until the faults end, and clients go on writing for a while.
-pub fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Plan {
+fn full_and_dead((nodes, forms): Shape, seed: u64) -> Plan {
     let mut plan = Plan::new(mixed(seed, nodes, forms));
     let (at, long) = (|secs| Instant::ZERO + Duration::from_secs(secs), plan.options.chaos);
     plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
@@ -146,20 +149,19 @@ pub fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> P
 
 #[test]
 fn a_member_with_room_stands_in_for_a_full_owner_and_restores_the_margin() {
-    let sum = sweep("stand-ins", seeds(40, 1), setup(), |seed| match seed % 2 {
-        0 => full_and_dead(seed, 5, &[TWO]),
-        _ => full_and_dead(seed, 8, &[FOUR]),
-    });
-    assert!(sum.degraded == 0 && sum.coded[0] > 0, "{} stripes stayed degraded: {sum}", sum.degraded);
-    let sum = sweep("no stand-in", 0..1, setup(), |seed| full_and_dead(seed, 4, &[TWO]));
-    assert!(sum.degraded > 0, "the full node was to get no shard: {sum}");
+    let table: [Shape; 2] = [(5, &[TWO]), (8, &[FOUR])];
+    let sum = sweep(table, &seeds(20, 1), setup(), full_and_dead, has_coded);
+    assert_eq!(sum.degraded, 0, "stripes stayed degraded: {sum}");
+    let without_stand_in: Shape = (4, &[TWO]);
+    sweep([without_stand_in], &seeds(1, 1), setup(), full_and_dead, |report| report.degraded > 0);
 }
 
 /// One or two disks are full at any time.
-pub fn filling(seed: u64, options: Options) -> Plan {
+pub fn filling(options: Options) -> Plan {
     let mut plan = Plan::new(options);
-    for turn in 0..9 {
-        let (place, time) = ((seed + 2 * turn) as usize % plan.options.nodes, Duration::from_secs(30));
+    for turn in 0..options.chaos.as_secs() / 20 {
+        let place = (options.seed + 2 * turn) as usize % options.nodes;
+        let time = Duration::from_secs(30);
         plan.faults.push((Instant::ZERO + Duration::from_secs(20 * turn), Fault::DiskFull { place, time }));
     }
     plan.faults.sort_by_key(|(at, _)| *at);
@@ -168,24 +170,15 @@ pub fn filling(seed: u64, options: Options) -> Plan {
 
 #[test]
 fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
-    let sum = sweep("full disks", seeds(30, 1), setup(), |seed| {
-        filling(
-            seed,
-            match seed % 3 {
-                0 => mixed(seed, 5, &[TWO]),
-                1 => mixed(seed, 5, &[TWO, COPIES]),
-                _ => mixed(seed, 7, &[FOUR, TWO]),
-            },
-        )
-    });
-    assert!(sum.copies[1] > 50, "hardly anything was converted: {sum}");
+    let table: [Shape; 3] = [(5, &[TWO]), (5, &[TWO, COPIES]), (7, &[FOUR, TWO])];
+    let plan = |(nodes, forms): Shape, seed| filling(short(mixed(seed, nodes, forms)));
+    sweep(table, &seeds(10, 1), setup(), plan, has_converted);
 }
 
 /// A node is down while the other disks have outages, fill up and rot. The outages overlap.
-pub fn second_faults(seed: u64) -> Plan {
+fn second_faults((nodes, forms): Shape, seed: u64) -> Plan {
     let outages = [Outage::ReadErrors, Outage::Garbled, Outage::Unplugged];
-    let forms: &[_] = if seed % 4 == 3 { &[] } else { &[TWO] };
-    let mut options = mixed(seed, [3, 4][(seed % 2) as usize], forms);
+    let mut options = mixed(seed, nodes, forms);
     (options.budget.rot, options.budget.losses) = (true, 0);
     let (mut plan, mut random) = (Plan::new(options), fastrand::Rng::with_seed(seed));
     let (at, secs) = (|secs| Instant::ZERO + Duration::from_secs(secs), Duration::from_secs);
@@ -207,20 +200,26 @@ pub fn second_faults(seed: u64) -> Plan {
 
 #[test]
 fn files_become_readable_again_after_disks_fail_while_a_node_is_down() {
-    let sum = sweep("second faults", seeds(200, 3), setup(), second_faults);
-    assert!(sum.rot[1] > 7, "hardly anything was set aside: {sum}");
+    let table: [Shape; 3] = [(3, &[TWO]), (4, &[TWO]), (4, &[])];
+    sweep(table, &seeds(70, 1), setup(), second_faults, as_planned);
 }
 
 #[test]
 #[ignore = "repeats the conversions with eleven nodes"]
 fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
-    sweep("8+3", seeds(10, 10), setup(), |seed| Plan::new(mixed(seed, 11, &[EIGHT, FOUR])));
+    sweep(
+        [11],
+        &seeds(10, 10),
+        setup(),
+        |nodes, seed| Plan::new(mixed(seed, nodes, &[EIGHT, FOUR])),
+        has_converted,
+    );
 }
 
 #[test]
 fn copies_released_before_their_shards_are_durable_are_found() {
-    found(Bug::ReleasedBeforeShards, 2, &[Invariant::ReleaseKeepsRedundancy], |seed| {
-        run(&Plan::new(converting(4 * seed)), setup())
+    found(Bug::ReleasedBeforeShards, 8, &[Invariant::ReleaseKeepsRedundancy], |seed| {
+        run(&Plan::new(mixed(seed, 4, &[TWO, COPIES])), setup())
     });
 }
 
@@ -228,35 +227,35 @@ fn copies_released_before_their_shards_are_durable_are_found() {
 fn two_equal_shards_counted_as_two_are_found() {
     found(
         Bug::EqualShardsCount,
-        0,
+        3,
         &[
             Invariant::DurableWhenAcknowledged,
             Invariant::ChunksEndOnOwners,
             Invariant::ReleaseKeepsRedundancy,
             Invariant::MarginIsTrue,
         ],
-        |seed| run(&Plan::new(steady(seed)), setup()),
+        |seed| run(&Plan::new(moving((4, &[TWO]), seed)), setup()),
     );
 }
 
 #[test]
 fn a_reference_that_misses_a_shard_holder_is_found() {
     found(Bug::ReferenceMissesHolder, 0, &[Invariant::DurableWhenAcknowledged], |seed| {
-        run(&Plan::new(steady(seed)), setup())
+        run(&Plan::new(moving((4, &[TWO]), seed)), setup())
     });
 }
 
 #[test]
 fn a_deduplication_hit_on_a_rotten_shard_is_found() {
     found(Bug::HitUnread, 0, &[Invariant::DurableWhenAcknowledged], |seed| {
-        run(&second_faults(seed), setup())
+        run(&second_faults((3, &[TWO]), seed), setup())
     });
 }
 
 #[test]
 fn intact_shards_that_stay_in_the_quarantine_are_found() {
     found(Bug::QuarantineForgotten, 0, &[Invariant::IntactDataRecovers], |seed| {
-        run(&second_faults(seed), setup())
+        run(&second_faults((3, &[TWO]), seed), setup())
     });
 }
 

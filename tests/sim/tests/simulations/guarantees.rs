@@ -1,77 +1,66 @@
 //! The real machines under faults, seed by seed. `SEEDS=10000` runs more than CI does.
 
 use std::env;
-use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
 
 use kepler_sim::network::Link;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_sim::{full_or, run, shrink};
-use kepler_testkit::effort::seeds;
+use kepler_sim::{full_or, run};
+use kepler_testkit::effort::{Seeds, seeds, with_seeds};
 use kepler_types::level::DATED_TIES;
 use kepler_types::time::Instant;
+
+use crate::sweep::{as_planned, sweep};
 
 /// How long catalogs may differ after the faults end, whatever a node has to do before it is ready.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Runs seeds with pages of random sizes; at the first that breaks something, prints its options, shrinks it, and fails.
-fn sweep(title: &str, seeds: Range<u64>, options: impl Fn(u64) -> Options) -> Report {
-    sweep_with(title, seeds, Setup::default(), options)
-}
+/// The sizes of the clusters.
+pub const NODES: [usize; 3] = [3, 4, 5];
 
-fn sweep_with(title: &str, seeds: Range<u64>, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
-    let setup = Setup { pages: true, ..setup };
-    let mut sum = Report::default();
-    for seed in seeds {
-        let plan = Plan::new(options(seed));
-        let report = run(&plan, setup);
-        sum.add(&report);
-        if !report.violations.is_empty() {
-            let found: Vec<String> = report.violations.iter().take(5).map(ToString::to_string).collect();
-            let small = shrink(&plan, &setup, if env::var("SHRINK").is_ok() { 200 } else { 0 });
-            panic!("{title}, seed {seed}:\n{}\nwith {small}", found.join("\n"));
-        }
-    }
-    println!("{title}: {sum}");
+/// Sweeps with pages of random sizes.
+fn holds(
+    sizes: &[usize],
+    seeds: &Seeds,
+    setup: Setup,
+    adjust: impl Fn(&mut Options),
+    has_occurred: impl Fn(&Report) -> bool,
+) -> Report {
+    let plan = |nodes, seed| {
+        let mut options = Options { nodes, ..Options::new(seed) };
+        adjust(&mut options);
+        Plan::new(options)
+    };
+    let sum = sweep(sizes.iter().copied(), seeds, Setup { pages: true, ..setup }, plan, has_occurred);
     // In none of these is anything lost with members that are given up.
-    assert_eq!(sum.excused, 0, "{title}: {sum}");
-    assert!(sum.equal_after <= EQUAL_WITHIN, "{title}: the catalogs converged late: {sum}");
+    assert_eq!(sum.excused, 0, "{sum}");
+    assert!(sum.equal_after <= EQUAL_WITHIN, "the catalogs converged late: {sum}");
     sum
 }
 
 #[test]
 fn every_promise_holds_under_mixed_faults() {
-    mixed_faults(seeds(1000, 12));
-}
-
-pub fn mixed_faults(seeds: Range<u64>) {
-    let count = seeds.end - seeds.start;
-    let sum = sweep("mixed faults", seeds, |seed| {
-        let mut options = Options::new(seed);
-        options.workload.moves = Some(Duration::from_secs(5));
-        options
-    });
-    assert!(sum.moved > count * 2, "hardly anything was moved: {sum}");
-    assert!(sum.operations[0] > count * 20, "hardly anything was acknowledged: {sum}");
+    let with_moves = |options: &mut Options| options.workload.moves = Some(Duration::from_secs(5));
+    let sum = holds(&NODES, &seeds(330, 4), Setup::default(), with_moves, |report| report.rebound > 0);
+    assert!(sum.moved > sum.runs * 2, "hardly anything was moved: {sum}");
+    assert!(sum.operations[0] > sum.runs * 20, "hardly anything was acknowledged: {sum}");
 }
 
 #[test]
 fn every_promise_holds_with_half_of_all_messages_doubled() {
-    sweep("half of all messages doubled", seeds(60, 4), |seed| Options {
-        usual: Link { duplication: 500_000, ..Link::default() },
-        ..Options::new(seed)
-    });
+    let doubled = |options: &mut Options| options.usual = Link { duplication: 500_000, ..Link::default() };
+    holds(&NODES, &seeds(20, 1), Setup::default(), doubled, |report| report.disturbed > 1_000);
 }
 
 /// Where nothing else goes wrong and nobody races, doubled messages lead to the very survivors and heads that single
 /// ones lead to. (What clients see of races and faults depends on which request comes first, so no two such runs end alike.)
 #[test]
 fn doubled_messages_change_nothing_in_the_end() {
-    for seed in seeds(30, 2) {
+    for (nodes, seed) in with_seeds([3, 5], seeds(15, 1)) {
         let of = |duplication| {
-            let mut options = Options::new(seed);
+            let mut options = Options { nodes, ..Options::new(seed) };
             options.usual = Link { duplication, ..Link::default() };
             options.budget.every = Duration::from_secs(3600);
             (options.workload.fast, options.workload.conditional) = (0, 0);
@@ -98,34 +87,25 @@ fn doubled_messages_change_nothing_in_the_end() {
 
 #[test]
 fn every_promise_holds_where_writers_race() {
-    sweep("racing writers", seeds(60, 4), |seed| {
-        let mut options = Options::new(seed);
+    let racing = |options: &mut Options| {
         options.workload.every = Duration::from_millis(150);
-        (options.workload.names, options.workload.conditional) = (2, 60);
+        options.workload.names = 2;
+        options.workload.conditional = 60;
         options.chaos = Duration::from_secs(40);
-        options
-    });
+    };
+    holds(&NODES, &seeds(20, 1), Setup::default(), racing, |report| report.operations[1] > 10);
 }
 
 /// Members are removed while they are away, leave, are forgotten, move to another zone, and return with
 /// all they had.
 #[test]
 fn every_promise_holds_where_members_are_removed_and_return() {
-    changing_members(seeds(60, 4));
-}
-
-pub fn changing_members(seeds: Range<u64>) {
-    let count = seeds.end - seeds.start;
     let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
-    let sum = sweep_with("changing members", seeds, setup, |seed| {
-        let mut options = Options::new(seed);
-        // A member that is given up counts as lost, so no other may lose anything meanwhile.
-        (options.budget.losses, options.budget.operators) = (0, true);
-        // Three members lose one only by an operator's command, so most seeds have more.
-        options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
-        options
-    });
-    assert!(sum.rosters > full_or(10, 8) * count, "hardly any roster was decided: {sum}");
+    // A member that is given up counts as lost, so no other may lose anything meanwhile.
+    let operated = |options: &mut Options| (options.budget.losses, options.budget.operators) = (0, true);
+    let sum = holds(&NODES, &seeds(20, 2), setup, operated, as_planned);
+    // Three members lose one only by an operator's command.
+    assert!(sum.gone[2] > 0, "no member was removed for its absence: {sum}");
 }
 
 /// In these seeds a member restarts in another zone, and copies are made before the roster has its new zone.
@@ -144,12 +124,7 @@ fn repair_follows_a_zone_that_the_roster_has_not_learned() {
 #[test]
 fn every_promise_holds_where_three_members_shrink_to_two() {
     let setup = Setup { replication_factor: 2, forget_after: Duration::from_secs(3), ..Setup::default() };
-    let sum = sweep_with("three members with two copies", seeds(20, 6), setup, |seed| {
-        let mut options = Options { nodes: 3, ..Options::new(seed) };
-        options.budget.losses = 0;
-        options
-    });
-    assert!(sum.gone[2] > seeds(20, 6).count() as u64 / 3, "hardly any member was removed: {sum}");
+    holds(&[3], &seeds(20, 4), setup, |options| options.budget.losses = 0, |report| report.gone[2] > 0);
 }
 
 /// Below [`DATED_TIES`] ties go by node id, so no clock may decide anything.

@@ -1,30 +1,86 @@
 //! The cluster heals itself: copies of what is lost, moves after joins, promises, collection. The same
-//! machines as in `simulation.rs`, with longer absences, late joiners, and a look at the disks at the end:
+//! machines as in `guarantees`, with longer absences, late joiners, and a look at the disks at the end:
 //! every chunk on its owners and nowhere else, nothing kept that nothing refers to, and then quiet.
 
-use std::env;
-use std::ops::Range;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kepler_sim::faults::Fault;
-use kepler_sim::invariants::Invariant;
+use kepler_sim::invariants::Invariant::{
+    self, AcknowledgedWritesSurvive, BandwidthCapHolds, ChunksEndOnOwners, MassOutageStopsDeletion,
+    NeededChunksStay, ReleaseKeepsRedundancy, RepairWaitsForDelay, SentPiecesAreIntact, SettlesAfterFaults,
+};
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_sim::{counts, full_or, run, shrink};
-use kepler_testkit::effort::seeds;
+use kepler_sim::{counts, full_or, run};
+use kepler_testkit::effort::{Seeds, seeds};
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
 use crate::search::breaking_seed;
+use crate::sweep::{as_planned, short, sweep};
 
-/// How many seeds a sweep runs without `FULL=1`.
-const CORE_SEEDS: u64 = 2;
+/// How many nodes a cluster has, and how many of them join during the faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Members {
+    pub nodes: usize,
+    pub late: usize,
+}
 
-/// Four to six nodes, of which some join late; absences up to a minute and a half.
-pub fn healing(seed: u64) -> Options {
-    let mut options = Options::new(seed);
-    options.nodes = [4, 5, 5, 6][(seed % 4) as usize];
-    options.late = (seed / 4 % 3) as usize;
+impl Members {
+    pub const fn new(nodes: usize, late: usize) -> Self {
+        Self { nodes, late }
+    }
+}
+
+/// The clusters of the core. Those of the scenarios grow.
+const FOUNDED: [Members; 3] = [Members::new(4, 0), Members::new(5, 0), Members::new(6, 0)];
+
+/// How a member goes away. A short run seldom has a given way by chance.
+#[derive(Clone, Copy, Debug)]
+pub enum Departure {
+    Leave,
+    /// An operator has it forgotten while it is off.
+    Forget,
+    /// It is off until it is removed.
+    Absence,
+}
+
+impl Departure {
+    /// The plan of `options`, in which `n2` also goes away like this, and returns.
+    pub fn plan(self, options: Options) -> Plan {
+        let secs = Duration::from_secs;
+        let place = 2;
+        let off = Fault::Kill { place, power: true, down: secs(50) };
+        let faults = match self {
+            Self::Leave => vec![(2, Fault::Leave { place, away: secs(10) })],
+            Self::Forget => {
+                vec![(2, off), (15, Fault::Forget { place, by: 0 }), (15, Fault::Forget { place, by: 1 })]
+            }
+            Self::Absence => vec![(2, off)],
+        };
+        let mut plan = Plan::new(options);
+        plan.faults.extend(faults.into_iter().map(|(at, fault)| (Instant::ZERO + secs(at), fault)));
+        plan.faults.sort_by_key(|(at, _)| *at);
+        plan
+    }
+
+    pub fn has_occurred(self, report: &Report) -> bool {
+        let [left, forgotten, removed] = report.gone;
+        match self {
+            Self::Leave => left > 0,
+            Self::Forget => forgotten > 0,
+            Self::Absence => removed > 0,
+        }
+    }
+}
+
+/// The options of a run.
+pub type Schedule = fn(Members, u64) -> Options;
+
+/// Mixed faults, with absences of up to a minute and a half.
+pub fn healing(members: Members, seed: u64) -> Options {
+    let mut options = Options { nodes: members.nodes, late: members.late, ..Options::new(seed) };
     options.heal = true;
     options.chaos = Duration::from_secs(180);
     options.budget.long = true;
@@ -35,16 +91,16 @@ pub fn healing(seed: u64) -> Options {
 }
 
 /// The same while chunk files rot and vanish: each has another good copy that stays.
-pub fn rotting(seed: u64) -> Options {
-    let mut options = healing(seed);
+pub fn rotting(members: Members, seed: u64) -> Options {
+    let mut options = healing(members, seed);
     options.budget.rot = true;
     options.budget.every = Duration::from_secs(6);
     options
 }
 
 /// Databases are lost and replaced by older copies all the time, on two nodes of a run.
-pub fn forgetful(seed: u64) -> Options {
-    let mut options = healing(seed);
+pub fn forgetful(members: Members, seed: u64) -> Options {
+    let mut options = healing(members, seed);
     (options.budget.network, options.budget.clocks, options.budget.disks) = (false, false, false);
     options.budget.every = Duration::from_secs(10);
     options.workload.fast = 50;
@@ -53,24 +109,24 @@ pub fn forgetful(seed: u64) -> Options {
 
 /// Members leave for good, are forgotten and given up while all that goes on. A node that left has lost its disk, so
 /// nobody else may lose anything.
-pub fn changing(seed: u64) -> Options {
-    let mut options = healing(seed);
+pub fn changing(members: Members, seed: u64) -> Options {
+    let mut options = healing(members, seed);
     (options.budget.losses, options.budget.operators, options.budget.drains) = (0, true, true);
     options.budget.every = Duration::from_secs(7);
     options
 }
 
 /// All are told to leave at once, now and then but one, and some to stay after all.
-pub fn deserted(seed: u64) -> Options {
-    let mut options = changing(seed);
+pub fn deserted(members: Members, seed: u64) -> Options {
+    let mut options = changing(members, seed);
     options.budget.crowd = true;
     options.budget.every = Duration::from_secs(10);
     options
 }
 
 /// The same with many writes, most of them `fast`.
-fn hasty(seed: u64) -> Options {
-    let mut options = changing(seed);
+pub fn hasty(members: Members, seed: u64) -> Options {
+    let mut options = changing(members, seed);
     options.workload.fast = 80;
     options.workload.every = Duration::from_millis(200);
     options
@@ -78,8 +134,8 @@ fn hasty(seed: u64) -> Options {
 
 /// All of it together: disks and databases are lost while members leave, are forgotten, stay away for long and come back,
 /// and files are copied and moved meanwhile.
-pub fn everything(seed: u64) -> Options {
-    let mut options = changing(seed);
+pub fn everything(members: Members, seed: u64) -> Options {
+    let mut options = changing(members, seed);
     options.budget.losses = 1;
     options.workload.moves = Some(Duration::from_secs(2));
     options.workload.fast = 30;
@@ -104,102 +160,95 @@ pub fn rotting_setup() -> Setup {
     Setup { scrub_interval: Duration::from_secs(20), ..setup() }
 }
 
-/// Runs seeds; prints those that break something, shrinks the first of them, and fails.
-pub fn sweep(title: &str, seeds: Range<u64>, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
-    let mut sum = Report::default();
-    let mut broken = Vec::new();
-    for seed in seeds.clone() {
-        let plan = Plan::new(options(seed));
-        let report = run(&plan, setup);
-        sum.add(&report);
-        if !report.violations.is_empty() {
-            let found: Vec<String> = report.violations.iter().take(3).map(ToString::to_string).collect();
-            println!("{title}, seed {seed}:\n{}", found.join("\n"));
-            if let Ok(path) = env::var("HISTORY") {
-                std::fs::write(path, &report.history).expect("the history can be written");
-            }
-            broken.push(plan);
-        }
-    }
-    println!("{title}: {sum}");
+/// Sweeps a schedule in its short form.
+pub fn holds(
+    table: &[Members],
+    seeds: &Seeds,
+    setup: Setup,
+    schedule: Schedule,
+    has_occurred: impl Fn(&Report) -> bool,
+) {
+    let plan = |members, seed| Plan::new(short(schedule(members, seed)));
+    let sum = sweep(table.iter().copied(), seeds, setup, plan, has_occurred);
     // Only members that are given up take anything with them. (Until catalogs are equal no bound holds as in the other
     // simulations: a leaving node drains first, for minutes, and joins again.)
-    let count = seeds.end - seeds.start;
-    let ceiling = if options(seeds.start).budget.operators { count } else { 0 };
-    assert!(sum.excused <= ceiling, "{title}: more than {ceiling} excused: {sum}");
-    if let Some(plan) = broken.first() {
-        let small = shrink(plan, &setup, if env::var("SHRINK").is_ok() { 200 } else { 0 });
-        panic!("{title}: {} seeds broke something, the first with {small}", broken.len());
-    }
-    sum
+    let ceiling = if schedule(table[0], 0).budget.operators { sum.runs } else { 0 };
+    assert!(sum.excused <= ceiling, "more than {ceiling} excused: {sum}");
+}
+
+/// Whether copies were made, and garbage was collected.
+pub fn has_healed(report: &Report) -> bool {
+    let [sent, _, collected] = report.copies;
+    sent > 0 && collected > 0
+}
+
+pub fn has_dropped_a_database(report: &Report) -> bool {
+    report.rebound > 0
+}
+
+pub fn has_left(report: &Report) -> bool {
+    Departure::Leave.has_occurred(report)
+}
+
+pub fn has_left_and_stayed(report: &Report) -> bool {
+    has_left(report) && report.stayed > 0
 }
 
 #[test]
 fn copies_end_where_they_belong_after_whatever_went_wrong() {
-    let sum = sweep("healing", seeds(40, CORE_SEEDS), setup(), healing);
-    assert!(sum.copies.iter().all(|count| *count > full_or(100, 15)), "hardly anything was healed: {sum}");
+    holds(&FOUNDED, &seeds(5, 1), setup(), healing, has_healed);
 }
 
 #[test]
 fn rot_and_lost_files_are_mended_from_whatever_good_copy_there_is() {
-    let sum = sweep("rot", seeds(40, CORE_SEEDS), rotting_setup(), rotting);
-    assert!(sum.rot.iter().all(|count| *count > full_or(100, 8)), "hardly anything rotted: {sum}");
+    holds(&FOUNDED, &seeds(5, 1), rotting_setup(), rotting, as_planned);
 }
 
 #[test]
 fn references_of_lost_databases_end_and_nothing_else_does() {
-    let sum = sweep("lost databases", seeds(40, CORE_SEEDS), setup(), forgetful);
-    assert!(
-        sum.rebound > full_or(40, 2) && sum.copies[2] > full_or(100, 15),
-        "hardly any database was dropped: {sum}"
-    );
+    holds(&FOUNDED, &seeds(5, 1), setup(), forgetful, has_dropped_a_database);
 }
 
 #[test]
 fn copies_end_where_they_belong_while_members_leave_and_are_forgotten() {
-    let sum = sweep("changing rosters", seeds(40, CORE_SEEDS), changing_setup(), changing);
-    assert!(sum.gone.iter().all(|count| *count > full_or(5, 0)), "hardly anybody went: {sum}");
+    for departure in [Departure::Leave, Departure::Forget, Departure::Absence] {
+        let table = FOUNDED.map(|members| (members, departure));
+        let plan = |(members, _), seed| departure.plan(short(changing(members, seed)));
+        let sum = sweep(table, &seeds(3, 1), changing_setup(), plan, |report| departure.has_occurred(report));
+        assert!(sum.excused <= sum.runs, "{sum}");
+    }
 }
 
 #[test]
 fn copies_end_where_they_belong_whatever_goes_wrong_together() {
-    let sum = sweep("everything together", seeds(20, CORE_SEEDS), changing_setup(), everything);
-    assert!(
-        sum.rebound > full_or(20, 0) && sum.gone[0] > full_or(10, 0) && sum.copies[2] > full_or(500, 80),
-        "hardly anything happened: {sum}"
-    );
+    holds(&FOUNDED, &seeds(3, 1), changing_setup(), everything, has_dropped_a_database);
 }
 
 #[test]
 fn copies_end_where_they_belong_while_members_leave_in_the_midst_of_fast_writes() {
-    let sum = sweep("changing rosters and fast writes", seeds(40, 1), changing_setup(), hasty);
-    assert!(sum.gone[0] > full_or(10, 0), "hardly anybody left: {sum}");
+    holds(&FOUNDED, &seeds(5, 1), changing_setup(), hasty, has_left);
 }
 
 #[test]
 fn where_all_are_told_to_leave_somebody_stays_and_nothing_is_lost() {
-    let sum = sweep("all leave at once", seeds(200, CORE_SEEDS), changing_setup(), deserted);
-    assert!(
-        sum.gone[0] > full_or(40, 3) && sum.stayed > full_or(20, 1),
-        "hardly anybody left or stayed: {sum}"
-    );
+    holds(&FOUNDED, &seeds(25, 1), changing_setup(), deserted, has_left_and_stayed);
 }
 
 /// While a member is away that has lost its disk, another leaves. Both are soon back, though nobody is given up for an hour.
 #[test]
 fn a_lost_disk_is_replaced_while_another_member_leaves() {
     for seed in seeds(30, 1) {
-        let mut options = everything(seed);
-        (options.nodes, options.late) = (6, 0);
+        let mut options = everything(Members::new(6, 0), seed);
         options.chaos = Duration::from_secs(600);
         options.workload.every = Duration::from_secs(5);
         let mut plan = Plan::new(options);
         let at = |secs| Instant::ZERO + Duration::from_secs(secs);
-        let place = |number: u64| ((seed + number) % 6) as usize;
+        let mut places = [0, 1, 2, 3, 4, 5];
+        fastrand::Rng::with_seed(seed).shuffle(&mut places);
         plan.faults = vec![
-            (at(20), Fault::EmptyDisk { place: place(0), down: Duration::from_secs(500) }),
-            (at(25), Fault::Kill { place: place(1), power: false, down: Duration::from_secs(400) }),
-            (at(60), Fault::Leave { place: place(2), away: Duration::from_secs(1) }),
+            (at(20), Fault::EmptyDisk { place: places[0], down: Duration::from_secs(500) }),
+            (at(25), Fault::Kill { place: places[1], power: false, down: Duration::from_secs(400) }),
+            (at(60), Fault::Leave { place: places[2], away: Duration::from_secs(1) }),
         ];
         let report = run(&plan, Setup { forget_after: Duration::from_secs(3600), ..changing_setup() });
         assert!(report.violations.is_empty(), "seed {seed}: {}", report.violations[0]);
@@ -210,31 +259,38 @@ fn a_lost_disk_is_replaced_while_another_member_leaves() {
 #[test]
 #[ignore = "further seeds of the sweep with two copies and with four"]
 fn copies_end_where_they_belong_with_what_once_broke_something() {
-    let found: [(u8, &[u64]); 2] = [
-        (2, &[1041, 1050, 2023, 2041, 2042, 3040, 4041, 4117, 6144]),
-        (4, &[8, 5113, 7000, 7047, 7053, 8172]),
+    let found = [
+        (2, Members::new(5, 2), 1041),
+        (2, Members::new(5, 1), 1050),
+        (2, Members::new(6, 1), 2023),
+        (2, Members::new(5, 0), 2041),
+        (2, Members::new(5, 0), 2042),
+        (2, Members::new(4, 1), 3040),
+        (2, Members::new(5, 2), 4041),
+        (2, Members::new(5, 0), 4117),
+        (2, Members::new(4, 0), 6144),
+        (4, Members::new(4, 2), 8),
+        (4, Members::new(5, 0), 5113),
+        (4, Members::new(4, 1), 7000),
+        (4, Members::new(6, 0), 7047),
+        (4, Members::new(5, 2), 7053),
+        (4, Members::new(4, 0), 8172),
     ];
-    for (replication_factor, seeds) in found {
+    for (replication_factor, members, seed) in found {
         let setup = Setup { replication_factor, ..changing_setup() };
-        for seed in seeds {
-            let report = run(&Plan::new(everything(*seed)), setup);
-            assert!(
-                report.violations.is_empty(),
-                "{replication_factor} copies, {seed}: {:?}",
-                report.violations
-            );
-        }
+        let report = run(&Plan::new(everything(members, seed)), setup);
+        assert_eq!(report.violations, [], "{replication_factor} copies, {members:?}");
     }
 }
 
 /// The queue pays what uploads owe before the replicator has to: without it there is more to get wrong.
-fn without_queue() -> Setup {
+pub fn without_queue() -> Setup {
     Setup { queue: false, ..setup() }
 }
 
 #[test]
 fn copies_end_where_they_belong_without_a_queue_too() {
-    sweep("healing without a queue", seeds(40, CORE_SEEDS), without_queue(), healing);
+    holds(&FOUNDED, &seeds(5, 1), without_queue(), healing, has_healed);
 }
 
 /// Every list that ships is far too short for it.
@@ -258,7 +314,7 @@ fn more_chunks_than_any_list_holds_come_back_to_a_blank_disk_and_health_counts_t
 /// Of three members, each leave is confirmed, so none gives way to another. Random plans seldom have that.
 #[test]
 fn members_that_all_leave_and_wait_for_each_other_are_found() {
-    let mut plan = Plan::new(Options { nodes: 3, chaos: Duration::from_secs(30), ..deserted(0) });
+    let mut plan = Plan::new(Options { chaos: Duration::from_secs(30), ..deserted(Members::new(3, 0), 0) });
     let at = Instant::ZERO + Duration::from_secs(20);
     let leave = |place| (at, Fault::Leave { place, away: Duration::from_secs(1) });
     plan.faults = (0..plan.options.nodes).map(leave).collect();
@@ -269,68 +325,90 @@ fn members_that_all_leave_and_wait_for_each_other_are_found() {
         run(&plan, changing_setup())
             .violations
             .iter()
-            .any(|violation| violation.invariant == Invariant::SettlesAfterFaults)
+            .any(|violation| violation.invariant == SettlesAfterFaults)
     );
 }
 
-/// The bug breaks one of `invariants` in a seed that passes without it. The `known` seed is tried first. What needs nodes that
-/// differ for minutes, or a healer that stalls, is planted in the machine's own tests.
-fn found(bug: Bug, known: u64, invariants: &[Invariant], setup: Setup, options: fn(u64) -> Options) {
-    let run_seed = |seed| run(&Plan::new(options(seed)), setup);
-    let seed = breaking_seed([bug], known, invariants, run_seed);
-    // The sweeps run the first seeds without a bug.
-    if seed >= CORE_SEEDS {
-        assert_eq!(run_seed(seed).violations, [], "seed {seed} fails without {bug:?} too");
+/// Each bug breaks one of its invariants in a seed that passes without it. The known seed is tried first. What needs nodes
+/// that differ for minutes, or a healer that stalls, is planted in the machine's own tests.
+fn found(setup: Setup, schedule: Schedule, bugs: &[(Bug, Members, u64, &[Invariant])]) {
+    let mut sound = BTreeSet::new();
+    for &(bug, members, known, invariants) in bugs {
+        let run_seed = |seed| run(&Plan::new(schedule(members, seed)), setup);
+        let seed = breaking_seed([bug], known, invariants, run_seed);
+        if sound.insert((members, seed)) {
+            assert_eq!(run_seed(seed).violations, [], "seed {seed} fails without {bug:?} too");
+        }
     }
 }
 
 #[test]
 fn planted_bugs_of_rot_are_found() {
-    found(Bug::VouchesUnhashed, 8, &[Invariant::ReleaseKeepsRedundancy], rotting_setup(), rotting);
-    found(Bug::SendsUnhashed, 2, &[Invariant::SentPiecesAreIntact], rotting_setup(), rotting);
-    found(Bug::QuarantinedIsHeld, 7, &[Invariant::ChunksEndOnOwners], rotting_setup(), rotting);
+    found(
+        rotting_setup(),
+        rotting,
+        &[
+            (Bug::VouchesUnhashed, Members::new(4, 2), 8, &[ReleaseKeepsRedundancy]),
+            (Bug::SendsUnhashed, Members::new(5, 0), 2, &[SentPiecesAreIntact]),
+            (Bug::QuarantinedIsHeld, Members::new(6, 1), 7, &[ChunksEndOnOwners]),
+        ],
+    );
 }
 
 #[test]
 fn planted_bugs_of_lost_databases_are_found() {
-    found(Bug::LostLogsLive, 0, &[Invariant::ChunksEndOnOwners], setup(), forgetful);
-    found(Bug::SuccessorIsDropped, 0, &[Invariant::NeededChunksStay], short_setup(), forgetful);
-    found(Bug::RecountsNothing, 2, &[Invariant::NeededChunksStay], setup(), forgetful);
+    found(
+        setup(),
+        forgetful,
+        &[
+            (Bug::LostLogsLive, Members::new(4, 0), 11, &[ChunksEndOnOwners]),
+            (Bug::RecountsNothing, Members::new(5, 0), 2, &[NeededChunksStay]),
+        ],
+    );
+    found(short_setup(), forgetful, &[(Bug::SuccessorIsDropped, Members::new(4, 0), 0, &[NeededChunksStay])]);
 }
 
 #[test]
 fn planted_bugs_of_leaving_are_found() {
-    found(Bug::LeavesUndrained, 21, &[Invariant::ReleaseKeepsRedundancy], changing_setup(), changing);
-    found(Bug::ReferencesLeftBehind, 0, &[Invariant::NeededChunksStay], changing_setup(), changing);
-    found(Bug::BreakerIgnored, 2, &[Invariant::MassOutageStopsDeletion], changing_setup(), changing);
-    found(Bug::LostIsEnded, 15, &[Invariant::NeededChunksStay], changing_setup(), changing);
-    found(Bug::LeavesUnshared, 10, &[Invariant::AcknowledgedWritesSurvive], changing_setup(), hasty);
+    found(
+        changing_setup(),
+        changing,
+        &[
+            (Bug::LeavesUndrained, Members::new(5, 2), 21, &[ReleaseKeepsRedundancy]),
+            (Bug::ReferencesLeftBehind, Members::new(4, 0), 0, &[NeededChunksStay]),
+            (Bug::BreakerIgnored, Members::new(5, 0), 2, &[MassOutageStopsDeletion]),
+            (Bug::LostIsEnded, Members::new(6, 0), 15, &[NeededChunksStay]),
+        ],
+    );
+    found(
+        changing_setup(),
+        hasty,
+        &[(Bug::LeavesUnshared, Members::new(5, 2), 10, &[AcknowledgedWritesSurvive])],
+    );
 }
 
 #[test]
 fn planted_bugs_of_healing_are_found() {
-    found(Bug::UnseenIsEnded, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
-    found(Bug::NoGcGrace, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
     found(
-        Bug::DowntimeCounts,
-        1,
-        &[Invariant::NeededChunksStay, Invariant::ReleaseKeepsRedundancy],
         without_queue(),
         healing,
+        &[
+            (Bug::UnseenIsEnded, Members::new(4, 0), 0, &[NeededChunksStay]),
+            (Bug::NoGcGrace, Members::new(4, 0), 0, &[NeededChunksStay]),
+            (Bug::DowntimeCounts, Members::new(5, 0), 1, &[NeededChunksStay, ReleaseKeepsRedundancy]),
+            (Bug::GraceNotReset, Members::new(6, 0), 3, &[ReleaseKeepsRedundancy]),
+            (Bug::BreakerIgnored, Members::new(5, 0), 1, &[MassOutageStopsDeletion]),
+            (Bug::NoRepairDelay, Members::new(4, 0), 0, &[RepairWaitsForDelay]),
+            (Bug::HitWithoutReference, Members::new(4, 0), 0, &[NeededChunksStay]),
+            (Bug::SurplusCounted, Members::new(6, 0), 3, &[ReleaseKeepsRedundancy]),
+            (Bug::CollectWhenCutOff, Members::new(5, 0), 1, &[NeededChunksStay]),
+            (Bug::Bursts, Members::new(4, 0), 0, &[BandwidthCapHolds]),
+            (Bug::StalePromises, Members::new(5, 1), 6, &[ReleaseKeepsRedundancy, NeededChunksStay]),
+        ],
     );
-    found(Bug::GraceNotReset, 3, &[Invariant::ReleaseKeepsRedundancy], without_queue(), healing);
-    found(Bug::BreakerIgnored, 1, &[Invariant::MassOutageStopsDeletion], without_queue(), healing);
-    found(Bug::NoRepairDelay, 0, &[Invariant::RepairWaitsForDelay], without_queue(), healing);
-    found(Bug::HitWithoutReference, 0, &[Invariant::NeededChunksStay], without_queue(), healing);
-    found(Bug::SurplusCounted, 3, &[Invariant::ReleaseKeepsRedundancy], without_queue(), healing);
-    found(Bug::CollectWhenCutOff, 1, &[Invariant::NeededChunksStay], without_queue(), healing);
-    found(Bug::Bursts, 0, &[Invariant::BandwidthCapHolds], without_queue(), healing);
     found(
-        Bug::StalePromises,
-        6,
-        &[Invariant::ReleaseKeepsRedundancy, Invariant::NeededChunksStay],
-        without_queue(),
-        healing,
+        rotting_setup(),
+        rotting,
+        &[(Bug::GraceNotDurable, Members::new(6, 0), 3, &[ReleaseKeepsRedundancy])],
     );
-    found(Bug::GraceNotDurable, 3, &[Invariant::ReleaseKeepsRedundancy], rotting_setup(), rotting);
 }

@@ -13,3 +13,4 @@ mod search;
 mod shapes;
 mod slow_links;
 mod summary;
+mod sweep;

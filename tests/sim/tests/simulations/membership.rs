@@ -8,6 +8,7 @@ use std::time::Duration;
 use kepler_members::wire::seal::KeyRing;
 use kepler_sim::full_or;
 use kepler_sim::membership::{Net, constants, node_id, percentile};
+use kepler_testkit::effort::seeds;
 use kepler_types::view::State;
 
 const fn secs(seconds: u64) -> Duration {
@@ -113,41 +114,40 @@ fn starved(seed: u64, n: usize, rate: f64, kills: bool) -> (usize, usize) {
 /// Events a second that a starved node handles.
 pub const RATES: [f64; 3] = [20.0, 10.0, 7.0];
 
-pub fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
-    for &n in sizes {
-        for &rate in rates {
-            let (mut healthy, mut themselves) = (0, 0);
-            for seed in seeds.clone() {
-                let (wrong, starved) = starved(seed, n, rate, seed % 2 == 1);
-                assert_eq!(wrong, 0, "seed {seed}: healthy nodes declared dead, {n} nodes, {rate} events/s");
-                healthy += wrong;
-                themselves += starved;
+/// `kills` says for each kind of run whether two healthy nodes are killed in it.
+pub fn starvation(seeds: impl Iterator<Item = u64>, sizes: &[usize], rates: &[f64], kills: &[bool]) {
+    for seed in seeds {
+        for &n in sizes {
+            for &rate in rates {
+                for &kills in kills {
+                    let (wrong, starved) = starved(seed, n, rate, kills);
+                    let context =
+                        format!("seed {seed}, a quarter of {n} nodes at {rate} events/s, kills: {kills}");
+                    assert_eq!(wrong, 0, "{context}: healthy nodes were declared dead");
+                    println!("{context}: {starved} verdicts on starved nodes");
+                }
             }
-            println!(
-                "a quarter of {n} nodes at {rate} events/s, {} runs of 60 s: {healthy} verdicts on healthy, {themselves} on starved nodes",
-                seeds.end - seeds.start
-            );
         }
     }
 }
 
 #[test]
 fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved() {
-    starvation(0..full_or(4, 2), full_or(&[16, 50], &[16]), &RATES);
+    starvation(seeds(2, 1), full_or(&[16, 50], &[16]), &RATES, &[false, true]);
 }
 
 #[test]
 #[ignore = "runs with FULL=1; smaller clusters show the same in every run"]
 fn at_400_nodes_no_healthy_one_dies_while_a_quarter_is_starved() {
-    // With two kills among the healthy. 1,000 nodes and the other rates on demand: the time grows with the square.
-    starvation(1..2, &[400], &[10.0]);
+    // 1,000 nodes and the other rates on demand: the time grows with the square.
+    starvation(1..2, &[400], &[10.0], &[true]);
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved_in_20_seeds() {
-    starvation(0..20, &[16, 50, 128], &RATES);
-    starvation(0..2, &[1_000], &RATES);
+fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved_in_further_seeds() {
+    starvation(seeds(10, 10), &[16, 50, 128], &RATES, &[false, true]);
+    starvation(seeds(1, 1), &[1_000], &RATES, &[false, true]);
 }
 
 fn lossy(seed: u64, n: usize, loss: f64, time: Duration) {

@@ -5,7 +5,11 @@
 use std::time::Duration;
 
 use kepler_sim::faults::Fault;
-use kepler_sim::invariants::Invariant;
+use kepler_sim::invariants::Invariant::{
+    AcknowledgedWritesSurvive, CatalogsConverge, DeletedStaysDeleted, DotNamesOneVersion,
+    DurableWhenAcknowledged, OneConditionalWriteWins, ReadsNeverGoBack, SettlesAfterFaults,
+    WritesAreRequested, WritesSupersedeWhatTheySaw,
+};
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
@@ -14,60 +18,29 @@ use kepler_types::level::DATED_TIES;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
+use crate::guarantees::NODES;
 use crate::search::{breaking_seed, found};
+use crate::sweep::{as_planned, sweep};
 
 /// How the clusters are set up in which bugs are planted.
 fn setup() -> Setup {
     Setup { queue: false, ..Setup::default() }
 }
 
-/// Runs a schedule for any seed.
-fn runner(options: fn(u64) -> Options) -> impl Fn(u64) -> Report {
-    move |seed| run(&Plan::new(options(seed)), setup())
+/// Runs a schedule on so many nodes, for any seed.
+fn runner(schedule: fn(u64) -> Options, nodes: usize) -> impl Fn(u64) -> Report {
+    move |seed| run(&Plan::new(Options { nodes, ..schedule(seed) }), setup())
 }
 
-/// Without a bug every seed passes.
-fn holds(schedule: &str, plan: impl Fn(u64) -> Plan) {
-    for seed in seeds(60, 1) {
-        let report = run(&plan(seed), setup());
-        assert!(report.violations.is_empty(), "{schedule}, seed {seed}: {:#?}", report.violations);
+#[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
+fn without_a_bug_every_schedule_holds() {
+    let schedules: [fn(u64) -> Options; 5] = [crowded, lossy, lagging, doubled, moving];
+    for schedule in schedules {
+        let plan = |nodes, seed| Plan::new(Options { nodes, ..schedule(seed) });
+        sweep(NODES, &seeds(20, 1), setup(), plan, as_planned);
     }
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_crowded_names_holds() {
-    holds("crowded", |seed| Plan::new(crowded(seed)));
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_lost_state_holds() {
-    holds("lossy", |seed| Plan::new(lossy(seed)));
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_late_messages_holds() {
-    holds("lagging", |seed| Plan::new(lagging(seed)));
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_doubled_messages_holds() {
-    holds("doubled", |seed| Plan::new(doubled(seed)));
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_moves_holds() {
-    holds("moving", |seed| Plan::new(moving(seed)));
-}
-
-#[test]
-#[ignore = "further seeds: each search below runs its own seed without the bug"]
-fn without_a_bug_every_seed_of_old_databases_holds() {
-    holds("amnesia", amnesia);
+    sweep(["amnesia"], &seeds(60, 1), setup(), |_, seed| amnesia(seed), as_planned);
 }
 
 /// More conflicts and deletes on fewer names.
@@ -96,10 +69,8 @@ fn lagging(seed: u64) -> Options {
 /// What searching for bugs among lagging replicas rests on: without any, every seed of it holds.
 #[test]
 fn every_promise_holds_where_replicas_lag() {
-    for seed in seeds(100, 3) {
-        let report = run(&Plan::new(lagging(seed)), Setup::default());
-        assert!(report.violations.is_empty(), "lagging, seed {seed}: {:#?}", report.violations);
-    }
+    let plan = |nodes, seed| Plan::new(Options { nodes, ..lagging(seed) });
+    sweep(NODES, &seeds(35, 1), Setup::default(), plan, as_planned);
 }
 
 #[test]
@@ -108,14 +79,14 @@ fn majorities_counted_over_the_view_are_found() {
         Bug::MajorityOverView,
         2,
         &[
-            Invariant::AcknowledgedWritesSurvive,
-            Invariant::DurableWhenAcknowledged,
-            Invariant::DeletedStaysDeleted,
-            Invariant::WritesSupersedeWhatTheySaw,
-            Invariant::ReadsNeverGoBack,
-            Invariant::OneConditionalWriteWins,
+            AcknowledgedWritesSurvive,
+            DurableWhenAcknowledged,
+            DeletedStaysDeleted,
+            WritesSupersedeWhatTheySaw,
+            ReadsNeverGoBack,
+            OneConditionalWriteWins,
         ],
-        runner(crowded),
+        runner(crowded, 3),
     );
 }
 
@@ -124,23 +95,14 @@ fn dots_reused_after_a_lost_database_are_found() {
     found(
         Bug::ReuseDots,
         0,
-        &[
-            Invariant::DotNamesOneVersion,
-            Invariant::WritesSupersedeWhatTheySaw,
-            Invariant::AcknowledgedWritesSurvive,
-        ],
-        runner(lossy),
+        &[DotNamesOneVersion, WritesSupersedeWhatTheySaw, AcknowledgedWritesSurvive],
+        runner(lossy, 3),
     );
 }
 
 #[test]
 fn a_context_of_the_local_state_alone_is_found() {
-    found(
-        Bug::LocalContextOnly,
-        18,
-        &[Invariant::WritesSupersedeWhatTheySaw, Invariant::DeletedStaysDeleted],
-        runner(lagging),
-    );
+    found(Bug::LocalContextOnly, 18, &[WritesSupersedeWhatTheySaw, DeletedStaysDeleted], runner(lagging, 4));
 }
 
 #[test]
@@ -149,13 +111,13 @@ fn a_tombstone_chosen_as_head_is_found() {
         Bug::TombstoneAsHead,
         0,
         &[
-            Invariant::WritesSupersedeWhatTheySaw,
-            Invariant::DeletedStaysDeleted,
-            Invariant::ReadsNeverGoBack,
-            Invariant::AcknowledgedWritesSurvive,
-            Invariant::SettlesAfterFaults,
+            WritesSupersedeWhatTheySaw,
+            DeletedStaysDeleted,
+            ReadsNeverGoBack,
+            AcknowledgedWritesSurvive,
+            SettlesAfterFaults,
         ],
-        runner(crowded),
+        runner(crowded, 3),
     );
 }
 
@@ -164,7 +126,6 @@ fn a_tombstone_chosen_as_head_is_found() {
 /// the third nothing may be answered for but what a majority is proved to have seen.
 fn amnesia(seed: u64) -> Plan {
     let mut options = crowded(seed);
-    options.nodes = 3;
     options.workload.names = 1;
     options.workload.fast = 0;
     options.workload.every = Duration::from_millis(100);
@@ -198,13 +159,13 @@ fn amnesia(seed: u64) -> Plan {
 #[test]
 fn a_replica_that_votes_before_it_knows_is_found() {
     let invariants = [
-        Invariant::AcknowledgedWritesSurvive,
-        Invariant::DeletedStaysDeleted,
-        Invariant::WritesSupersedeWhatTheySaw,
-        Invariant::CatalogsConverge,
-        Invariant::ReadsNeverGoBack,
-        Invariant::OneConditionalWriteWins,
-        Invariant::DurableWhenAcknowledged,
+        AcknowledgedWritesSurvive,
+        DeletedStaysDeleted,
+        WritesSupersedeWhatTheySaw,
+        CatalogsConverge,
+        ReadsNeverGoBack,
+        OneConditionalWriteWins,
+        DurableWhenAcknowledged,
     ];
     let bugs = [Bug::AnswerBeforeReady, Bug::ReadyWithoutNonces, Bug::KeepDatabaseIdWhenBehind];
     let seed = breaking_seed(bugs, 1, &invariants, |seed| run(&amnesia(seed), setup()));
@@ -213,7 +174,7 @@ fn a_replica_that_votes_before_it_knows_is_found() {
 
 #[test]
 fn a_folder_that_is_not_synced_is_found() {
-    found(Bug::NoFolderSync, 0, &[Invariant::DurableWhenAcknowledged], runner(crowded));
+    found(Bug::NoFolderSync, 0, &[DurableWhenAcknowledged], runner(crowded, 3));
 }
 
 /// Half of all messages come twice. (A repeated *vote* does not reach the catalog through the replica,
@@ -226,12 +187,12 @@ fn doubled(seed: u64) -> Options {
 
 #[test]
 fn a_repeated_acknowledgement_of_a_chunk_that_counts_again_is_found() {
-    found(Bug::CountRepeats, 3, &[Invariant::DurableWhenAcknowledged], runner(doubled));
+    found(Bug::CountRepeats, 3, &[DurableWhenAcknowledged], runner(doubled, 4));
 }
 
 #[test]
 fn a_chunk_acknowledged_one_short_is_found() {
-    found(Bug::AckOneShort, 2, &[Invariant::DurableWhenAcknowledged], runner(crowded));
+    found(Bug::AckOneShort, 3, &[DurableWhenAcknowledged], runner(crowded, 3));
 }
 
 /// Files are moved all the time, while databases and disks are lost.
@@ -244,22 +205,17 @@ fn moving(seed: u64) -> Options {
 
 #[test]
 fn a_move_that_ends_the_old_name_before_a_majority_knows_the_new_one_is_found() {
-    found(
-        Bug::TombstoneEarly,
-        0,
-        &[Invariant::AcknowledgedWritesSurvive, Invariant::DurableWhenAcknowledged],
-        runner(moving),
-    );
+    found(Bug::TombstoneEarly, 0, &[AcknowledgedWritesSurvive, DurableWhenAcknowledged], runner(moving, 3));
 }
 
 #[test]
 fn a_delete_that_follows_a_move_is_found() {
-    found(Bug::DeleteFollowsMove, 0, &[Invariant::WritesAreRequested], runner(moving));
+    found(Bug::DeleteFollowsMove, 0, &[WritesAreRequested], runner(moving, 3));
 }
 
 #[test]
 fn a_copy_of_a_folder_that_makes_anew_what_was_deleted_is_found() {
-    found(Bug::CopiesAnew, 0, &[Invariant::DeletedStaysDeleted], runner(moving));
+    found(Bug::CopiesAnew, 0, &[DeletedStaysDeleted], runner(moving, 3));
 }
 
 #[test]
@@ -267,8 +223,8 @@ fn a_move_of_what_a_node_remembers_is_found() {
     found(
         Bug::FromMemory,
         2,
-        &[Invariant::AcknowledgedWritesSurvive, Invariant::DeletedStaysDeleted, Invariant::ReadsNeverGoBack],
-        runner(moving),
+        &[AcknowledgedWritesSurvive, DeletedStaysDeleted, ReadsNeverGoBack],
+        runner(moving, 3),
     );
 }
 

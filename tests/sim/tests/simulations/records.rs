@@ -1,30 +1,42 @@
-//! Folder jobs, uploads, locks, invitations and the rules of history under the simulator's faults. `SEEDS=1000` runs more than CI does.
+//! Folder jobs, uploads, locks, invitations and the rules of history under the simulator's faults.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use kepler_sim::client::Records;
 use kepler_sim::faults::{Fault, any_wall};
 use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
-use kepler_sim::rng;
 use kepler_sim::run::{Options, Plan, Report};
+use kepler_sim::{rng, run};
 use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
+use crate::guarantees::NODES;
 use crate::search::{BUDGET, found};
+use crate::sweep::{as_planned, sweep};
 
-fn run(records: Records, seed: u64) -> Report {
-    run_on(Setup::default(), records, seed)
+fn setup(records: Records) -> Setup {
+    let history = trusts_clocks(records) || matches!(records, Records::Renames | Records::Versions);
+    Setup { history, ..Setup::default() }
 }
 
-fn run_in_pages(records: Records, seed: u64) -> Report {
-    run_on(Setup { pages: true, ..Setup::default() }, records, seed)
+fn setup_with_pages(records: Records) -> Setup {
+    Setup { pages: true, ..setup(records) }
 }
 
-fn run_on(setup: Setup, records: Records, seed: u64) -> Report {
-    let mut options = Options::new(seed);
+/// Whether versions expire by the clocks of a majority.
+fn trusts_clocks(records: Records) -> bool {
+    matches!(records, Records::Policies | Records::Snapshots | Records::ObjectLock)
+}
+
+/// Runs any seed on so many nodes.
+fn runner(records: Records, nodes: usize) -> impl Fn(u64) -> Report {
+    move |seed| run(&plan(records, nodes, seed), setup(records))
+}
+
+fn plan(records: Records, nodes: usize, seed: u64) -> Plan {
+    let mut options = Options { nodes, ..Options::new(seed) };
     options.chaos = Duration::from_secs(60);
     options.workload.every = Duration::from_secs(10);
     options.workload.records = Some(records);
@@ -35,19 +47,17 @@ fn run_on(setup: Setup, records: Records, seed: u64) -> Report {
     }
     if records == Records::Renames {
         // Only a node that is no home replica, or whose messages are late, learns one name of a move without the other.
-        (options.nodes, options.usual.delay) = (5, 50_000);
+        options.usual.delay = 50_000;
     }
-    let history = matches!(records, Records::Policies | Records::Snapshots | Records::ObjectLock);
     let mut plan = Plan::new(options);
     if records == Records::Policies {
         // A policy does not withstand a clock that changes between a node's storing a version and its sweep (INVARIANTS.md).
         plan.faults.retain(|(_, fault)| !matches!(fault, Fault::Clock { .. }));
     }
-    if history {
+    if trusts_clocks(records) {
         give_one_node_a_wrong_clock(&mut plan);
     }
-    let history = history || matches!(records, Records::Renames | Records::Versions);
-    kepler_sim::run(&plan, Setup { history, ..setup })
+    plan
 }
 
 /// History trusts a majority of the clocks, so one node gets all jumps, and one more.
@@ -65,18 +75,12 @@ fn give_one_node_a_wrong_clock(plan: &mut Plan) {
 }
 
 fn holds(records: Records) {
-    holds_in(records, seeds(300, 2));
+    holds_on(&NODES, records);
 }
 
-pub fn holds_in(records: Records, seeds: Range<u64>) {
-    let reports: Vec<Report> = seeds.map(|seed| run_in_pages(records, seed)).collect();
-    let count = reports.len() as u64;
-    let violations: Vec<String> =
-        reports.iter().filter_map(|report| Some(report.violations.first()?.to_string())).collect();
-    assert!(violations.is_empty(), "{records:?}: {violations:#?}");
-    let succeeded: u64 = reports.iter().map(|report| report.procedures).sum();
-    println!("{records:?}: {succeeded} succeeded in {count} seeds");
-    assert!(succeeded >= count, "{records:?}: hardly anything succeeded");
+fn holds_on(sizes: &[usize], records: Records) {
+    let plan = |nodes, seed| plan(records, nodes, seed);
+    sweep(sizes.iter().copied(), &seeds(100, 1), setup_with_pages(records), plan, as_planned);
 }
 
 #[test]
@@ -86,11 +90,12 @@ fn folder_jobs_keep_their_promises() {
 
 #[test]
 fn a_page_whose_names_share_one_outcome_is_found() {
+    let run_seed = |seed| run(&plan(Records::Folders, 3, seed), setup_with_pages(Records::Folders));
     let seed = find_seed(Bug::BatchSharesAnswer, 126, BUDGET, |seed| {
         let _planted = Bugs::from([Bug::BatchSharesAnswer]).plant();
-        run_in_pages(Records::Folders, seed).violations.into_iter().next()
+        run_seed(seed).violations.into_iter().next()
     });
-    assert_eq!(run_in_pages(Records::Folders, seed).violations, [], "seed {seed} fails without it too");
+    assert_eq!(run_seed(seed).violations, [], "seed {seed} fails without it too");
 }
 
 #[test]
@@ -110,19 +115,17 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found(Bug::CommitsOnce, 161, &[Invariant::InvitationAdmitsOne], |seed| run(Records::Invitations, seed));
+    found(Bug::CommitsOnce, 161, &[Invariant::InvitationAdmitsOne], runner(Records::Invitations, 3));
 }
 
 #[test]
 fn a_snapshot_has_a_file_that_is_being_renamed() {
-    holds(Records::Renames);
+    holds_on(&[5], Records::Renames);
 }
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Bug::SnapshotMissesMoves, 14, &[Invariant::SnapshotHasRenamedFile], |seed| {
-        run(Records::Renames, seed)
-    });
+    found(Bug::SnapshotMissesMoves, 14, &[Invariant::SnapshotHasRenamedFile], runner(Records::Renames, 5));
 }
 
 #[test]
@@ -132,24 +135,27 @@ fn deleting_s3_versions_leaves_the_latest_other_one_current() {
 
 #[test]
 fn a_deleted_s3_version_that_stays_current_is_found() {
-    found(Bug::RepairsOnce, 6, &[Invariant::LatestVersionIsCurrent], |seed| run(Records::Versions, seed));
+    found(Bug::RepairsOnce, 46, &[Invariant::LatestVersionIsCurrent], runner(Records::Versions, 3));
 }
 
 #[test]
 fn overlapping_folder_jobs_are_found() {
-    found(Bug::JobIgnoresAnnounced, 0, &[Invariant::FolderJobsExclude], |seed| run(Records::Folders, seed));
+    found(Bug::JobIgnoresAnnounced, 0, &[Invariant::FolderJobsExclude], runner(Records::Folders, 3));
 }
 
 #[test]
 fn an_upload_that_stays_open_is_found() {
-    found(Bug::CompletionLeavesMarker, 0, &[Invariant::UploadEndsOnce], |seed| run(Records::Uploads, seed));
+    found(Bug::CompletionLeavesMarker, 0, &[Invariant::UploadEndsOnce], runner(Records::Uploads, 3));
 }
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found(Bug::LocksOfHeadOnly, 254, &[Invariant::LocksExclude, Invariant::LocksLast], |seed| {
-        run(Records::Locks, seed)
-    });
+    found(
+        Bug::LocksOfHeadOnly,
+        254,
+        &[Invariant::LocksExclude, Invariant::LocksLast],
+        runner(Records::Locks, 5),
+    );
 }
 
 #[test]
@@ -169,30 +175,30 @@ fn history_keeps_a_locked_version_from_every_purge() {
 
 #[test]
 fn history_dropped_by_a_stale_policy_is_found() {
-    found(Bug::StalePolicy, 4, &[Invariant::PolicyProtects], |seed| run(Records::Policies, seed));
+    found(Bug::StalePolicy, 21, &[Invariant::PolicyProtects], runner(Records::Policies, 5));
 }
 
 #[test]
 fn history_dropped_while_its_snapshot_is_taken_is_found() {
-    found(Bug::SnapshotUnannounced, 0, &[Invariant::SnapshotProtects], |seed| run(Records::Snapshots, seed));
+    found(Bug::SnapshotUnannounced, 0, &[Invariant::SnapshotProtects], runner(Records::Snapshots, 3));
 }
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    found(Bug::PurgeUnmarked, 55, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
+    found(Bug::PurgeUnmarked, 55, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }
 
 #[test]
 fn history_held_after_its_removal_is_found() {
-    found(Bug::HoldOverridesMark, 2, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
+    found(Bug::HoldOverridesMark, 2, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
+    found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
 }
 
 #[test]
 fn history_unlocked_by_one_clock_is_found() {
-    found(Bug::OneClockExpires, 2, &[Invariant::ObjectLockProtects], |seed| run(Records::ObjectLock, seed));
+    found(Bug::OneClockExpires, 2, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }

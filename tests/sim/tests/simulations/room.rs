@@ -3,7 +3,7 @@
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::invariants::Invariant;
 use kepler_sim::run::LongOutage;
-use kepler_sim::{full_or, rng};
+use kepler_testkit::effort::{seeds, sweep};
 use kepler_types::planted::{Bug, Bugs};
 
 use crate::coding::{FOUR, TWO};
@@ -23,15 +23,17 @@ fn in_every_shape_the_machines_that_may_be_off_can_be_off() {
     ];
     let mut repaired = 0;
     let mut writes = 0;
-    for (seed, (disks, goal, off)) in (0..full_or(360, 9)).zip(shapes.into_iter().cycle()) {
-        let percent = rng::stream(seed, "fill", 0).u64(50..=95);
+    let table = shapes.into_iter().flat_map(|shape| [50, 75, 95].map(|percent| (shape, percent)));
+    sweep(table, &seeds(14, 1), |((disks, goal, off), percent), seed| {
         let outage = LongOutage { seed, disks, goal, off, percent };
         let report = outage.run();
         println!("{outage:?}: {} repaired, {} written", report.repaired, report.writes);
         assert!(report.violations.is_empty(), "{:#?}", report.violations);
         repaired += report.repaired;
         writes += report.writes;
-    }
+        // The trial itself fills the disks, and switches the machines off.
+        true
+    });
     assert!(repaired > 50 && writes > 50, "{repaired} pieces were repaired, and {writes} files written");
 }
 

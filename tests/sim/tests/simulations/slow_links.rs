@@ -10,11 +10,13 @@ use kepler_sim::network::{Link, Network, Place};
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan};
 use kepler_sim::stepped::SteppedRun;
-use kepler_testkit::effort::seeds;
+use kepler_testkit::effort::{seeds, sweep, with_seeds};
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 use kepler_types::view::State;
+
+use crate::sweep::short;
 
 const FRAME_BYTES: usize = 64 << 10;
 const FRAMES: usize = 64;
@@ -82,7 +84,7 @@ fn place(seed: u64, megabits: u64, cut: Option<Instant>) -> Placed {
 
 #[test]
 fn a_chunk_is_placed_at_any_speed_and_each_copy_is_sent_once() {
-    for (seed, megabits) in (0..200).zip([2, 5, 20, 100].into_iter().cycle()) {
+    for (megabits, seed) in with_seeds([2, 5, 20, 100], seeds(50, 50)) {
         let Placed { outcome, frames, .. } = place(seed, megabits, None);
         assert!(matches!(outcome, Outcome::Done { .. }), "seed {seed}: {outcome:?}");
         assert!(frames <= 2 * FRAMES, "seed {seed}: {frames} frames");
@@ -106,31 +108,45 @@ fn a_planted_fixed_deadline_is_found() {
     assert!(place(0, 20, None).frames > 2 * FRAMES, "copies that move are duplicated");
 }
 
-/// A cluster of homes: 2 to 100 Mbit/s behind a full queue of 100 ms, 40 to 150 ms round trip, 1 % loss.
-fn homes(seed: u64, has_faults: bool) -> SteppedRun {
-    let latency = Duration::from_millis(if seed.is_multiple_of(3) { 75 } else { 20 });
-    let mut plan =
-        Plan::new(Options { usual: Link { latency, loss: 10_000, ..Link::default() }, ..Options::new(seed) });
-    plan.faults.retain(|_| has_faults);
-    let mut run = SteppedRun::new(&plan, Setup::default());
-    let megabits = [2, 5, 20, 100][seed as usize % 4];
-    for place in 0..plan.options.nodes {
-        run.network().fill_uplink(place, megabits * 125_000, Duration::from_millis(100));
+/// A cluster whose machines are in different homes, each behind a full queue of 100 ms and with 1 % loss.
+#[derive(Clone, Copy, Debug)]
+struct Homes {
+    nodes: usize,
+    megabits: u64,
+    round_trip_millis: u64,
+}
+
+const HOMES: [Homes; 4] = [
+    Homes { nodes: 3, megabits: 2, round_trip_millis: 150 },
+    Homes { nodes: 3, megabits: 5, round_trip_millis: 40 },
+    Homes { nodes: 4, megabits: 20, round_trip_millis: 150 },
+    Homes { nodes: 5, megabits: 100, round_trip_millis: 40 },
+];
+
+impl Homes {
+    fn prepare(self, seed: u64, has_faults: bool) -> SteppedRun {
+        let latency = Duration::from_millis(self.round_trip_millis / 2);
+        let usual = Link { latency, loss: 10_000, ..Link::default() };
+        let mut plan = Plan::new(short(Options { nodes: self.nodes, usual, ..Options::new(seed) }));
+        plan.faults.retain(|_| has_faults);
+        let mut run = SteppedRun::new(&plan, Setup::default());
+        for place in 0..self.nodes {
+            run.network().fill_uplink(place, self.megabits * 125_000, Duration::from_millis(100));
+        }
+        run
     }
-    run
 }
 
 #[test]
 fn every_promise_holds_on_full_uplinks() {
-    for seed in seeds(8, 3) {
-        let has_faults = seed % 8 < 4;
-        let report = homes(seed, has_faults).finish();
-        assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
-        assert!(
-            report.operations[0] > 0 && (has_faults || report.operations[2] == 0),
-            "seed {seed}: {report}"
-        );
-    }
+    let table = HOMES.into_iter().flat_map(|homes| [(homes, true), (homes, false)]);
+    sweep(table, &seeds(2, 1), |(homes, has_faults), seed| {
+        let report = homes.prepare(seed, has_faults).finish();
+        assert_eq!(report.violations, [], "{homes:?}");
+        let [succeeded, _, unknown] = report.operations;
+        assert!(succeeded > 0 && (has_faults || unknown == 0), "seed {seed}, {homes:?}: {report}");
+        report.faults > 0 || !has_faults
+    });
 }
 
 #[test]
@@ -139,9 +155,9 @@ fn on_full_uplinks_a_dead_member_is_reported_within_ten_seconds_and_no_other() {
         let views = run.world().nodes.iter().filter_map(|node| Some(node.process.as_ref()?.view()));
         views.map(|view| view.members().filter(|m| m.state == State::Dead).map(|m| m.id).collect()).collect()
     };
-    for seed in seeds(8, 3) {
-        let mut run = homes(seed, false);
-        let nodes = run.world().nodes.len();
+    for (homes, seed) in with_seeds(HOMES, seeds(2, 1)) {
+        let mut run = homes.prepare(seed, false);
+        let nodes = homes.nodes;
         (0..nodes).for_each(|place| run.start(place));
         for _ in 0..1200 {
             run.advance(Duration::from_millis(100));

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
-use kepler_sim::full_or;
 use kepler_sim::invariants::Invariant;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{ClusterChange, SummaryTrial};
+use kepler_testkit::effort::{seeds, sweep};
 
 use crate::coding::{FOUR, TWO};
 
@@ -42,22 +42,22 @@ fn in_every_shape_the_summary_claims_only_what_is_true() {
         (&[18; 2], Goal::copies(2)),
         (&[24, 20, 18], Goal::copies(3)),
     ];
-    let mut violations = Vec::new();
     let mut all = Vec::new();
-    for (seed, (disks, goal)) in (0..full_or(700, 28)).zip(shapes.into_iter().cycle()) {
+    sweep(shapes, &seeds(50, 2), |(disks, goal), seed| {
         let report = trial(seed, disks, goal).run(|_| ());
-        violations.extend(report.violations.iter().map(|found| format!("{disks:?} {goal:?}: {found:?}")));
+        assert_eq!(report.violations, [], "{disks:?} {goal:?}");
         // A summary that never claims anything would pass the judge.
-        let files = if goal.copies == Some(1) { FilesState::OneCopy } else { FilesState::Safe };
+        let has_one_copy = goal.copies == Some(1);
+        let files = if has_one_copy { FilesState::OneCopy } else { FilesState::Safe };
         for calm in [report.summaries.first(), report.summaries.last()].into_iter().flatten() {
             let is_full = calm.room.text.contains("full");
-            if !is_full && (calm.files.state, calm.saving.state) != (files, SavingState::Works) {
-                violations.push(format!("seed {seed}, {disks:?} {goal:?}, without a fault: {calm:?}"));
-            }
+            let is_well = (calm.files.state, calm.saving.state) == (files, SavingState::Works);
+            assert!(is_full || is_well, "seed {seed}, {disks:?} {goal:?}, without a fault: {calm:?}");
         }
         all.extend(report.summaries);
-    }
-    assert!(violations.is_empty(), "{violations:#?}");
+        let survives_a_new_disk = disks.len() > 2 && !has_one_copy;
+        report.has_changed || !survives_a_new_disk
+    });
     let count = |words: &str| {
         all.iter().filter(|it| format!("{} {}", it.saving.text, it.files.text).contains(words)).count()
     };
@@ -78,19 +78,19 @@ fn machines_that_are_not_filled_yet_do_not_count_in_an_outage() {
         (&[200; 3], TWO.into(), ClusterChange::NewDisk),
         (&[200; 3], Goal::copies(1), ClusterChange::Redundancy(Goal::copies(3))),
     ];
-    for (seed, (disks, goal, change)) in (0..full_or(100, 5)).zip(cases.into_iter().cycle()) {
+    sweep(cases, &seeds(20, 1), |(disks, goal, change), seed| {
         let report = trial(seed, disks, goal).interrupt(change, HALF_FILLED);
         let states = Vec::from_iter(report.summaries.iter().map(|summary| summary.files.state));
         let context = format!("seed {seed}, {goal:?}, {change:?}: {states:?}");
         assert!(report.violations.is_empty(), "{context}: {:#?}", report.violations);
         assert!(states.contains(&FilesState::Unavailable), "{context}");
         assert_eq!(states.last(), Some(&FilesState::Safe), "{context}");
-    }
+        report.has_changed
+    });
 }
 
 #[test]
 fn an_outage_at_any_time_of_a_change_makes_no_claim_false() {
-    // The core runs the first few.
     let cases: [(&[u64], Goal, ClusterChange); 16] = [
         (&[200; 3], Goal::copies(3), ClusterChange::FailingWrites),
         (&[200; 3], Goal::copies(2), ClusterChange::Leave(2)),
@@ -109,18 +109,16 @@ fn an_outage_at_any_time_of_a_change_makes_no_claim_false() {
         (&[200; 4], Goal::copies(2), ClusterChange::Joins(2)),
         (&[200; 3], Goal::copies(3), ClusterChange::NewDisk),
     ];
-    let mut violations = Vec::new();
-    for (seed, (disks, goal, change)) in (0..full_or(160, 5)).zip(cases.into_iter().cycle()) {
+    sweep(cases, &seeds(10, 1), |(disks, goal, change), seed| {
         let after = Duration::from_millis(fastrand::Rng::with_seed(seed).u64(..40_000));
         let report = trial(seed, disks, goal).interrupt(change, after);
         let context = format!("seed {seed}, {goal:?}, {change:?} for {after:?}");
-        violations.extend(report.violations.iter().map(|found| format!("{context}: {found:?}")));
+        assert_eq!(report.violations, [], "{context}");
         let last = report.summaries.last().unwrap();
-        if (last.files.state, last.saving.state) != (FilesState::Safe, SavingState::Works) {
-            violations.push(format!("{context}, without a fault: {last:?}"));
-        }
-    }
-    assert!(violations.is_empty(), "{violations:#?}");
+        let states = (last.files.state, last.saving.state);
+        assert_eq!(states, (FilesState::Safe, SavingState::Works), "{context}, without a fault: {last:?}");
+        report.has_changed
+    });
 }
 
 #[test]
