@@ -1,4 +1,5 @@
 # Runs the release tier of the tests, so that a release does not meet weeks of faults at once.
+# The step `full` searches new seeds in each run. Its log says how to repeat a failure.
 name: weekly
 
 on:
