@@ -12,12 +12,14 @@
 //! | [`start`] | how a process begins |
 //! | [`inputs`], [`carry`] | which machine an input is handed to; what the machines say, until all are silent |
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
+//! | [`discards`] | when the pieces of a refused upload are deleted |
 //! | [`references`] | nothing: it adds the references of moves and copies, also deferred ones |
 //! | [`retrievals`] | nothing: it carries out the read of one chunk |
 //! | [`hints`], [`healing`] | delivering what uploads still owe; what the replicator wants done |
 
 mod carry;
 mod commands;
+mod discards;
 mod healing;
 mod hints;
 mod inputs;
@@ -39,6 +41,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::Commands;
+use discards::Discards;
 use healing::Healing;
 use hints::Delivery;
 use kepler_api::Standing;
@@ -103,6 +106,7 @@ pub struct Node {
     requests: Requests,
     commands: Commands,
     uploads: Uploads,
+    discards: Discards,
     /// When the rows of all steps so far are read. A step waits for those before it, as on the writer thread.
     busy_until: Instant,
     /// How long that delays the outputs of the last step.
@@ -215,6 +219,7 @@ impl Process for Node {
             .chain(self.retrievals.poll_timeout())
             .chain(self.delivery.next)
             .chain(self.commands.due)
+            .chain(self.discards.poll_timeout())
             .min()
     }
 

@@ -314,6 +314,10 @@ pub trait Durable {
     fn set_aside(&self) -> u64 {
         0
     }
+    /// How many pieces of refused uploads it deleted early.
+    fn discarded(&self) -> u64 {
+        0
+    }
     /// How many chunks it wrote as shards, found as shards when it was to write them, and read from shards.
     fn coded(&self) -> [u64; 3] {
         [0; 3]

@@ -293,6 +293,7 @@ impl<P: Process> Run<P> {
             moved: self.clients.moved.len() as u64,
             procedures: self.procedures.succeeded,
             delivered,
+            discarded: self.world.nodes.iter().map(|node| node.durable.discarded()).sum(),
             coded: std::array::from_fn(|at| self.world.nodes.iter().map(|n| n.durable.coded()[at]).sum()),
             margins: self.margins.compared,
             degraded: self.margins.degraded(),

@@ -40,6 +40,7 @@ pub(super) enum Issued {
     Settle { dot: Dot },
     Collect { id: ActionId, chunks: Vec<ChunkId> },
     Abort { operation: u64 },
+    Refuse { operation: u64, dot: Dot },
     List { operation: u64, name: Name, was_caught_up: bool },
 }
 
@@ -170,6 +171,10 @@ impl Node {
                 return Ok(());
             }
             (Issued::Abort { operation }, _) => (operation, Answer::NoOwners),
+            (Issued::Refuse { operation, dot }, _) => {
+                self.discard(room, clocks.now, dot);
+                (operation, Answer::NoOwners)
+            }
             (Issued::Collect { id, mut chunks }, outcome) => {
                 if outcome != Outcome::Synced(Consistency::Majority) {
                     chunks.clear();

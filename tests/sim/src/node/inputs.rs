@@ -115,6 +115,10 @@ impl Node {
                 let response = Reply::Pushed { stored: room.adopt(piece, &dots), held: true };
                 self.outputs.push_back(Output::Response { token, response });
             }
+            Question::Discard(abandoned) => {
+                self.discard_here(room, now, abandoned);
+                self.outputs.push_back(Output::Response { token, response: Reply::Discarded });
+            }
             Question::Heal(bytes) => self.heal_asked(now, node, token, &bytes),
             Question::Probe => {
                 self.outputs.push_back(Output::Response { token, response: Reply::Here });
@@ -191,7 +195,7 @@ impl Node {
                     let _ = merge(&mut self.swim, now, Exchange::answer(&bytes));
                 }
             }
-            None => {}
+            Some(Sent::Discard) | None => {}
         }
         Ok(())
     }
@@ -255,6 +259,7 @@ impl Node {
         }
         self.commands_timeout(room, now)?;
         self.uploads_timeout(room, now);
+        self.discards_timeout(room, now);
         self.retrievals_timeout(room, now);
         self.pay(room, now)?;
         self.heal_timeout(room, now);

@@ -1,5 +1,7 @@
 //! What simulated nodes say to each other on streams, as bytes where the machines have a wire form.
 
+use std::collections::BTreeSet;
+
 use kepler_types::chunk::ChunkId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
@@ -27,6 +29,8 @@ pub enum Question {
     Refer(ChunkId, Scheme, Dot),
     /// To the store: add references to a piece that you hold.
     Adopt(ChunkId, Vec<Dot>),
+    /// To the store: delete the pieces that only these refused uploads refer to.
+    Discard(BTreeSet<Dot>),
     /// To the replicator.
     Heal(Vec<u8>),
     /// To membership: are you there?
@@ -63,6 +67,8 @@ pub enum Reply {
     Pieces(Vec<Option<Shard>>),
     /// From the store: the shards that have the reference now.
     Referred(Vec<Shard>),
+    /// From the store: it has deleted what it could.
+    Discarded,
     /// From the replicator.
     Heal(Vec<u8>),
     /// From membership: yes.

@@ -27,6 +27,8 @@ pub enum Sent {
     Store(u64, Request),
     /// For the references of a move or copy.
     Refer(u64),
+    /// To discard refused uploads. Nothing depends on the answer.
+    Discard,
     /// For membership: whether somebody is there.
     Probe(u64),
     /// For membership: what another knows.

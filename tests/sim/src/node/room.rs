@@ -368,6 +368,10 @@ impl Durable for Room {
         self.witness.set_aside
     }
 
+    fn discarded(&self) -> u64 {
+        self.witness.discarded
+    }
+
     fn coded(&self) -> [u64; 3] {
         [self.witness.coded, self.witness.hits, self.witness.decoded]
     }

@@ -36,6 +36,9 @@ pub struct Setup {
     pub queue: bool,
     /// Whether some uploads take so long that a grace ends while they are under way.
     pub slow_uploads: bool,
+    /// Whether a quarter of the uploads are refused as too large. Their pieces are discarded at once, as are those of uploads
+    /// that could not be placed.
+    pub refusals: bool,
     /// The format level that the nodes announce.
     pub level: Level,
     /// Each node offers 1 to so many GiB, drawn evenly on a logarithmic scale.
@@ -66,6 +69,7 @@ impl Default for Setup {
             drains: false,
             queue: true,
             slow_uploads: false,
+            refusals: false,
             level: level::CURRENT,
             largest_gib: 1,
             disks: &[],

@@ -143,6 +143,7 @@ impl Node {
             requests: Requests::default(),
             commands,
             uploads: Uploads::default(),
+            discards: Default::default(),
             busy_until: clocks.now,
             read_time: std::time::Duration::ZERO,
             outputs: VecDeque::new(),

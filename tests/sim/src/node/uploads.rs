@@ -23,6 +23,7 @@ use super::requests::Sent;
 use super::room::{CHUNK_BYTES, Room};
 use crate::client::shared_of;
 use crate::process::Clocks;
+use crate::rng;
 
 /// Between the chunks of a slow upload.
 const SLOW: Duration = Duration::from_secs(34);
@@ -144,8 +145,7 @@ impl Node {
         let any = !self.uploads.ended.is_empty();
         for (Placing { upload, progress, is_hit, .. }, placed) in std::mem::take(&mut self.uploads.ended) {
             let Some(placed) = placed else {
-                let issued = Issued::Abort { operation: upload.operation };
-                self.command(room, clocks.now, Command::Abort { dot: upload.dot }, issued)?;
+                self.abort(room, clocks.now, upload)?;
                 continue;
             };
             if placed.scheme.is_some() {
@@ -171,7 +171,9 @@ impl Node {
             Some(scheme) => progress.coded(scheme, &placed.acked),
             None => progress.placed(placed.id, &placed.acked, &placed.owed),
         }
-        if placed.id == upload.value {
+        if self.is_refused_after(&upload, placed.id) {
+            self.abort(room, clocks.now, upload)?;
+        } else if placed.id == upload.value {
             self.publish(room, clocks, upload, progress)?;
         } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
             self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));
@@ -179,6 +181,21 @@ impl Node {
             self.refer_or_place(room, clocks.now, upload, progress, upload.value);
         }
         Ok(())
+    }
+
+    /// Whether an upload turns out to be too large at this chunk. An eighth do at their first, and an eighth at their last.
+    fn is_refused_after(&self, upload: &Upload, chunk: ChunkId) -> bool {
+        let lot = if chunk == upload.value { 0 } else { 1 };
+        self.setup.refusals
+            && !upload.is_copy
+            && rng::word(self.seat.seed, "refusal", upload.operation) % 8 == lot
+    }
+
+    fn abort(&mut self, room: &mut Room, now: Instant, upload: Upload) -> Result<(), StorageError> {
+        let Upload { operation, dot, .. } = upload;
+        let issued =
+            if self.setup.refusals { Issued::Refuse { operation, dot } } else { Issued::Abort { operation } };
+        self.command(room, now, Command::Abort { dot }, issued)
     }
 
     fn publish(

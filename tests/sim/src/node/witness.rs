@@ -44,6 +44,8 @@ pub struct Witness {
     pub broken: Vec<(Invariant, String)>,
     /// Copies set aside.
     pub set_aside: u64,
+    /// Pieces of refused uploads that were deleted early.
+    pub discarded: u64,
     /// Copies sent.
     pub pushed: u64,
     /// Copies delivered that were owed.

@@ -47,6 +47,8 @@ pub struct Report {
     pub stayed: u64,
     /// Copies delivered that uploads still owed.
     pub delivered: u64,
+    /// Pieces of refused uploads that were deleted early.
+    pub discarded: u64,
     /// Chunks that were written as shards, that were deduplication hits on shards, and that were read from shards.
     pub coded: [u64; 3],
     /// How often the reported margin was compared with that of a degraded stripe.
@@ -95,6 +97,7 @@ impl Report {
         for (sum, more) in self.coded.iter_mut().zip(other.coded) {
             *sum += more;
         }
+        self.discarded += other.discarded;
         self.margins += other.margins;
         self.degraded += other.degraded;
         self.rebound += other.rebound;
@@ -116,7 +119,7 @@ impl fmt::Display for Report {
             f,
             "{} runs, {hours:.2} h simulated, {} faults, {} operations ({ok} ok, {fail} failed, {unknown} unknown), \
              {} rosters, {} messages ({} lost or doubled), {} forged, {} events, {} copies sent, {} owed ones delivered, {} released, \
-             {} collected, {} rotted, {} set aside, {} databases dropped, {} left, {} stayed after all, {} forgotten, {} given up, {} % of the cap at most in a second, {} files moved, catalogs equal {:.1} s after healing at most, {} excused, {} violations",
+             {} collected, {} discarded, {} rotted, {} set aside, {} databases dropped, {} left, {} stayed after all, {} forgotten, {} given up, {} % of the cap at most in a second, {} files moved, catalogs equal {:.1} s after healing at most, {} excused, {} violations",
             self.runs,
             self.faults,
             ok + fail + unknown,
@@ -129,6 +132,7 @@ impl fmt::Display for Report {
             self.delivered,
             self.copies[1],
             self.copies[2],
+            self.discarded,
             self.rot[0],
             self.rot[1],
             self.rebound,

@@ -19,7 +19,7 @@ use kepler_types::time::Instant;
 use crate::search::found;
 use crate::sweep::{as_planned, short, sweep};
 
-const COPIES: Redundancy = Redundancy::Copies;
+pub const COPIES: Redundancy = Redundancy::Copies;
 pub const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
 pub const FOUR: Redundancy = Redundancy::Coded(Scheme::FourPlusTwo);
 const EIGHT: Redundancy = Redundancy::Coded(Scheme::EightPlusThree);

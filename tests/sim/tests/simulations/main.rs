@@ -1,6 +1,7 @@
 //! The simulations, in one program so that the code they share is compiled once.
 
 mod coding;
+mod discards;
 mod guarantees;
 mod healing;
 mod membership;

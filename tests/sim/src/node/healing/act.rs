@@ -1,9 +1,11 @@
 //! What the replicator wants done, carried out on the simulated disk and network.
 
+use std::collections::BTreeSet;
+
 use kepler_chunks::reference::must_sync_to_collect;
 use kepler_chunks::replicator::memory::{Judge, Row};
 use kepler_chunks::replicator::message::{StripeReport, Vouch};
-use kepler_chunks::replicator::rules::Reference;
+use kepler_chunks::replicator::rules::{self, Reference};
 use kepler_chunks::replicator::{Action, ActionId, ActionOutcome, Input as Told};
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
@@ -231,6 +233,24 @@ impl Node {
             self.healing.unlinks.push_back((now + UNLINK_AFTER, chunk, None));
         }
         ActionOutcome::Collected { chunks: count, bytes: count * CHUNK_BYTES }
+    }
+
+    /// Deletes the pieces that only `abandoned` uploads refer to. The replicator has no part in that.
+    pub(in crate::node) fn discard_pieces(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        abandoned: &BTreeSet<Dot>,
+    ) {
+        let breaker = self.held_roster().is_none_or(|roster| rules::breaker(roster, &self.view));
+        let mut rows = std::mem::take(&mut room.rows);
+        let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
+        let marked = rows.discard(&Judge { breaker, ..self.judge(now, &worth) }, abandoned);
+        room.rows = rows;
+        for piece in marked {
+            self.witness_discard(room, &piece);
+            self.healing.unlinks.push_back((now + UNLINK_AFTER, piece, None));
+        }
     }
 
     fn promise(&mut self, room: &mut Room, now: Instant, vouch: &Vouch) -> bool {

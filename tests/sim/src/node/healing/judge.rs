@@ -125,6 +125,13 @@ impl Node {
         self.deleted(room, chunk, true);
     }
 
+    /// A discard has no grace period, and is otherwise judged like garbage collection.
+    pub(super) fn witness_discard(&self, room: &mut Room, piece: &ChunkId) {
+        self.witness_breaker(room, piece);
+        room.witness.discarded += 1;
+        self.deleted(room, piece, true);
+    }
+
     fn deleted(&self, room: &mut Room, chunk: &ChunkId, collected: bool) {
         let dots: BTreeSet<Dot> = room.rows.row(chunk).map(|row| row.dots.clone()).unwrap_or_default();
         let replicas = self.copies_elsewhere();

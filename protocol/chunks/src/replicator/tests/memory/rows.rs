@@ -411,6 +411,19 @@ impl ChunkRows {
         marked
     }
 
+    /// Marks the pieces that only `abandoned` writes refer to. Returns them for the caller to unlink.
+    pub fn discard(&mut self, judge: &Judge<'_>, abandoned: &BTreeSet<Dot>) -> Vec<ChunkId> {
+        let referred = self.rows.iter().filter(|(_, row)| !row.dots.is_disjoint(abandoned));
+        let mut pieces: Vec<ChunkId> = referred.map(|(piece, _)| *piece).collect();
+        pieces.retain(|piece| {
+            rules::discard(&self.facts(judge, piece), abandoned, judge.now, judge.breaker).is_ok()
+        });
+        for piece in &pieces {
+            self.mark(piece);
+        }
+        pieces
+    }
+
     /// What needs a chunk, by the references of its copy and its shards.
     pub fn need(&self, worth: &dyn Fn(&Dot) -> Reference, chunk: &ChunkId) -> Need {
         let pieces = self.rows.range(chunk.whole()..).take_while(|(id, _)| id.whole() == chunk.whole());
