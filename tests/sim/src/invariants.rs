@@ -34,6 +34,10 @@ pub enum Invariant {
     SettlesAfterFaults,
     /// A forged or replayed datagram changes nothing.
     ForgeriesAreIgnored,
+    /// After a restore of machines, a file that any machine still knows is readable, or reported as damaged if it lacks pieces.
+    RollbackLosesNoFile,
+    /// After a restore of machines, a deletion or replacement that any machine still knows holds.
+    RollbackUndoesNoDeletion,
 
     /// In the end each needed chunk is on its owners, and nothing else is stored.
     ChunksEndOnOwners,

@@ -124,6 +124,11 @@ impl Node {
         self.replica.council().roster()
     }
 
+    /// The members for which health asks the owner to run `forget --lost`.
+    pub fn lost_majority(&self) -> BTreeSet<NodeId> {
+        self.replica.council().lost_majority()
+    }
+
     /// The machine that repairs.
     pub fn replicator(&self) -> &Replicator {
         &self.healing.machine

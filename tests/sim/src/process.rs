@@ -136,6 +136,8 @@ pub enum Word {
     Recode(Goal),
     /// To use its chunk disk again, which was plugged back in.
     Replug,
+    /// To give up its uploads, whose clients are gone.
+    DropClients,
 }
 
 #[derive(Clone, Debug)]

@@ -14,6 +14,7 @@
 //! | [`stripes`] | how many lost nodes a chunk survives, and whether health claims more |
 //! | [`outage`] | what must hold while machines are off and the disks are nearly full |
 //! | [`summary`] | whether the owner's summary is true |
+//! | [`rollback`] | what must hold after machines were restored from snapshots |
 //! | [`recovery`] | whether what survived the faults becomes readable |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
@@ -28,6 +29,7 @@ mod procedures;
 mod recovery;
 mod report;
 mod requests;
+mod rollback;
 mod rosters;
 mod shrink;
 mod stripes;
@@ -45,6 +47,7 @@ pub use plan::{Options, Plan};
 use procedures::Procedures;
 pub use report::Report;
 use requests::Requests;
+pub use rollback::{Rollback, RollbackReport};
 use rosters::{Rosters, Thrown};
 pub use shrink::shrink;
 use stripes::Margins;

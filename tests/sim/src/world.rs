@@ -60,6 +60,8 @@ pub struct Node<P: Process> {
     /// The wall clock minus virtual time, in milliseconds.
     pub wall: i64,
     origin: Instant,
+    /// How late its timers fire. It differs after each rollback, as a real machine's timing does.
+    slack: Duration,
     frozen: bool,
     mailbox: Vec<Input<P>>,
     wake: Option<Instant>,
@@ -148,6 +150,7 @@ impl<P: Process> World<P> {
                 run: 0,
                 wall: 1_700_000_000_000,
                 origin: Instant::ZERO,
+                slack: Duration::ZERO,
                 frozen: false,
                 mailbox: Vec::new(),
                 wake: None,
@@ -248,6 +251,39 @@ impl<P: Process> World<P> {
     pub fn wipe(&mut self, place: Place) {
         let seat = self.seat(place);
         self.nodes[place].durable = P::blank(&self.config, &seat);
+    }
+
+    /// Puts a machine back to its state in `past`, an earlier instant of the same run. With memory its process goes on, and finds
+    /// its connections broken. Without, it is off, as after a power cut.
+    pub fn roll_back(&mut self, place: Place, mut past: Self, has_memory: bool) {
+        self.kill(place, false);
+        let snapshot = past.nodes.swap_remove(place);
+        let now = self.now();
+        let node = &mut self.nodes[place];
+        node.durable = snapshot.durable;
+        if !has_memory {
+            return node.durable.power_cut(&mut self.random);
+        }
+        node.process = snapshot.process;
+        node.run += 1;
+        node.origin = snapshot.origin + now.since(past.now());
+        node.slack = Duration::from_micros(self.random.u64(..1000));
+        let run = node.run;
+        while let Some(event) = past.heap.next(Instant::from_micros(u64::MAX)) {
+            match event {
+                Event::Answered { from, to, run: then, id, .. }
+                    if to == place && past.open.remove(&(to, then, id)) =>
+                {
+                    self.open.insert((to, run, id));
+                    self.heap.at(now, Event::Answered { from, to, run, id, response: None });
+                }
+                Event::Effect { from, output: output @ Output::Request { .. }, .. } if from == place => {
+                    self.heap.at(now, Event::Effect { from, run, output, decided: now });
+                }
+                _ => {}
+            }
+        }
+        self.flush(place);
     }
 
     /// Stops a process in its tracks.
@@ -405,7 +441,8 @@ impl<P: Process> World<P> {
             node.wake = None;
             return;
         };
-        let at = (origin + wanted.since(Instant::ZERO)).max(self.heap.now() + Duration::from_micros(1));
+        let due = origin + wanted.since(Instant::ZERO) + node.slack;
+        let at = due.max(self.heap.now() + Duration::from_micros(1));
         if node.wake != Some(at) {
             node.wake = Some(at);
             self.heap.at(at, Event::Wake { place, run, at });

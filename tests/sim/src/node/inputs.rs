@@ -228,6 +228,7 @@ impl Node {
                 let input = replica::Input::Indispensable(self.ids_at(places));
                 self.replica.handle(&mut room.db, now, input)?;
             }
+            Word::DropClients => self.drop_slow_uploads(room, now)?,
             Word::Replug => self.heal_replugged(room, now),
             Word::Cap(cap) => self.heal_cap(room, now, cap),
             Word::Recode(goal) => {

@@ -251,6 +251,14 @@ impl Node {
         self.step_placement(room, now, id, placing);
     }
 
+    /// Aborts the uploads that wait for their clients.
+    pub(super) fn drop_slow_uploads(&mut self, room: &mut Room, now: Instant) -> Result<(), StorageError> {
+        for (_, Upload { operation, dot, .. }, _) in std::mem::take(&mut self.uploads.slow) {
+            self.command(room, now, Command::Abort { dot }, Issued::Abort { operation })?;
+        }
+        Ok(())
+    }
+
     pub(super) fn uploads_timeout(&mut self, room: &mut Room, now: Instant) {
         let due =
             self.uploads.placements.extract_if(.., |_, placing| placing.due.is_some_and(|at| at <= now));

@@ -252,7 +252,7 @@ impl Run<Node> {
     }
 
     /// The summary as a real node gathers it.
-    fn summary(&self, place: Place) -> SummaryReport {
+    pub(super) fn summary(&self, place: Place) -> SummaryReport {
         let node = self.node(place);
         let roster = node.held_roster();
         let view = node.view();

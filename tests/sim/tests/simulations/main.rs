@@ -8,6 +8,7 @@ mod membership;
 mod past;
 mod planted_bugs;
 mod records;
+mod rollbacks;
 mod room;
 mod scenarios;
 mod search;

@@ -1,4 +1,4 @@
-//! The search for chunks that this node has never received. No chunk loses all its disks here, so none is recorded as lost.
+//! The search for chunks that this node has never received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::client::shared_of;
 use crate::node::Node;
 use crate::node::message::{Question, Reply};
 use crate::node::requests::Sent;
-use crate::node::room::Room;
+use crate::node::room::{CHUNK_BYTES, Room};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
@@ -85,10 +85,23 @@ impl Node {
         for (chunk, holders) in search.lacking {
             if search.request.goal != SearchGoal::Fill && !retrieval::is_readable(&holders) {
                 report.add_unreachable(chunk);
+                if search.request.goal == SearchGoal::Losses {
+                    self.record_loss(room, now, chunk);
+                }
             }
         }
         room.last_search = search.request.record(&report);
         let done = ActionOutcome::Searched(Some(report));
         self.healing.machine.handle(now, Told::Done { id: search.id, done });
+    }
+
+    /// Keeps the references of a chunk that has no row, as for a quarantined one.
+    fn record_loss(&mut self, room: &mut Room, now: Instant, chunk: ChunkId) {
+        let needs = roots(room).into_iter().filter(|(_, root)| [*root, shared_of(root)].contains(&chunk));
+        let dots = Vec::from_iter(needs.map(|(dot, _)| dot));
+        if room.rows.row(&chunk).is_none() && room.rows.enter(chunk, CHUNK_BYTES, &dots, false) {
+            room.rows.set_aside(&chunk);
+            self.healing.machine.handle(now, Told::Lost(chunk));
+        }
     }
 }
