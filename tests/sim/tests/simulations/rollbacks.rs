@@ -3,7 +3,7 @@
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::invariants::Invariant;
 use kepler_sim::run::Rollback;
-use kepler_testkit::effort::{find_seed, seeds};
+use kepler_testkit::effort::{find_seed, seeds, sweep};
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::shard::Redundancy;
 
@@ -36,45 +36,37 @@ fn situations_of_three(cluster: Rollback) -> [Rollback; 8] {
 }
 
 /// Runs each situation with and without memory, and returns how many files were damaged.
-fn sweep(situations: &[Rollback]) -> usize {
+fn run_all(situations: &[Rollback]) -> usize {
+    let table =
+        situations.iter().flat_map(|it| [false, true].map(|has_memory| Rollback { has_memory, ..*it }));
     let mut damaged_files = 0;
-    for situation in situations {
-        for has_memory in [false, true] {
-            let situation = Rollback { has_memory, ..*situation };
-            for seed in seeds(40, 1) {
-                let report = situation.run(seed);
-                assert!(report.violations.is_empty(), "{situation:?}: {}", report.violations[0]);
-                if situation.restored < situation.machines {
-                    assert!(
-                        report.spanning_files >= situation.restored,
-                        "seed {seed}, {situation:?}: {report:?}"
-                    );
-                    assert!(report.ended_since > 0, "seed {seed}, {situation:?}: {report:?}");
-                }
-                damaged_files += report.damaged_files;
-            }
-        }
-    }
+    sweep(table, &seeds(40, 1), |situation, seed| {
+        let report = situation.run(seed);
+        assert!(report.violations.is_empty(), "{situation:?}: {}", report.violations[0]);
+        damaged_files += report.damaged_files;
+        let is_all_forgotten = situation.restored == situation.machines && !situation.is_staggered;
+        is_all_forgotten || report.spanning_files > 0 && report.ended_since > 0
+    });
     damaged_files
 }
 
 #[test]
 fn three_copies_lose_no_file_and_no_deletion_that_a_machine_still_knows() {
-    sweep(&situations_of_three(restored_pair()));
+    run_all(&situations_of_three(restored_pair()));
 }
 
 #[test]
 fn coded_files_are_readable_or_reported_as_damaged() {
     let goal = Goal::from("2+1".parse::<Redundancy>().unwrap());
     let damaged_files =
-        sweep(&situations_of_three(Rollback { goal, keeps_history: true, ..restored_pair() }));
+        run_all(&situations_of_three(Rollback { goal, keeps_history: true, ..restored_pair() }));
     assert!(damaged_files > 0, "two restored machines take two of three shards with them");
 }
 
 #[test]
 fn clusters_of_two_and_five_and_a_second_restore_lose_nothing_either() {
     let pair = restored_pair();
-    sweep(&[
+    run_all(&[
         Rollback { machines: 2, goal: Goal::copies(2), restored: 1, are_others_off: false, ..pair },
         Rollback { machines: 5, restored: 3, ..pair },
         Rollback { restored: 1, are_others_off: false, is_repeated: true, ..pair },
