@@ -24,7 +24,8 @@ arrived() {
 }
 small_files() {
   for first in $(seq 1 100 "$2"); do
-    mkdir -p "$1/$first" && seq --format "$1 $first %g" 100 | split --lines 1 - "$1/$first/"
+    mkdir -p "$1/$first"
+    seq --format "$1 $first %g" 100 | split --lines 1 - "$1/$first/"
   done
 }
 
@@ -66,12 +67,14 @@ sent() { echo "$((($("${program}_bytes") - before) / 1024)) KiB"; }
 row() { printf '%s\t%s\n' "$1" "$2" | tee --append "$program.rows" >&2; }
 
 measure_save() {
-  "${program}_share" && save first
+  "${program}_share"
+  save first
   row 'a saved file arrives, median of 5' "$(for n in 1 2 3 4 5; do sleep 2 && seconds save $n; done | sort -n | sed -n 3p) s"
 }
 
 measure_small() {
-  small_files a/data "$small" && sync
+  small_files a/data "$small"
+  sync
   seconds first_sync >took
   row "first sync of $small small files" "$(cat took) s"
 }
@@ -92,13 +95,15 @@ measure_rename() {
   head -c "${renamed}M" /dev/urandom | split --bytes 64M - a/data/
   first_sync
   before=$("${program}_bytes")
-  mv a/data a/new && arrived new
+  mv a/data a/new
+  arrived new
   row "sent for a renamed folder of $renamed MiB" "$(sent)"
 }
 
 measure_idle() {
   local requests=
-  small_files a/data "$files" && first_sync
+  small_files a/data "$files"
+  first_sync
   sleep 40
   [ "$program" != kepler ] || before=$(metric requests_total)
   sleep "$idle"

@@ -75,7 +75,8 @@ crash 1 2 3
 cluster 1
 kepler backup restore "n1:$work/usb/repo" --password-file password
 # The restored device is in the new cluster's backup too, as is more than one page of files.
-mkdir many && seq 520 | split --lines 1 - many/
+mkdir many
+seq 520 | split --lines 1 - many/
 kepler sync --quiet many kepler:many
 cheap_repository usb/second
 kepler backup add usb "n1:$work/usb/second" --password-file password >/dev/null

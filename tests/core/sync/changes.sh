@@ -14,14 +14,18 @@ touch -d '1999-12-31 23:59:59.123456789' a/one
 both
 [ "$(stat -c %y a/one)" = "$(stat -c %y b/one)" ]
 transfers_under 1 both
-cp -a a c && rm -r c/.kepler
+cp -a a c
+rm -r c/.kepler
 transfers_under 1 once c
 says a 'up to date'
 ok 'a first sync keeps modes, times and links, and equal folders need no transfer'
 
-echo ours >a/one && echo theirs >b/one
-echo edited >a/two && rm b/two
-rm a/three && echo edited >b/three
+echo ours >a/one
+echo theirs >b/one
+echo edited >a/two
+rm b/two
+rm a/three
+echo edited >b/three
 both
 holds a/one ours
 holds a/one\ \(conflict* theirs
@@ -30,9 +34,13 @@ holds a/three edited
 says a 'conflicts: 1'
 ok 'both edits are kept, and an edit wins over a delete'
 
-rm a/two && mkdir a/two && echo inner >a/two/inner
-rmdir b/empty && echo file >b/empty
-chmod 640 b/three && chmod 750 b/docs
+rm a/two
+mkdir a/two
+echo inner >a/two/inner
+rmdir b/empty
+echo file >b/empty
+chmod 640 b/three
+chmod 750 b/docs
 ln -sfn ../three a/docs/link
 both
 holds b/.kepler/trash/*/two edited
@@ -54,25 +62,32 @@ mv a/docs a/papers
 transfers_under 5000 both
 ok 'only changed chunks travel, and a rename moves no file data'
 
-mv a/papers a/notes && echo edited >b/papers/deep/note && rm b/papers/film
+mv a/papers a/notes
+echo edited >b/papers/deep/note
+rm b/papers/film
 both
 [ ! -e a/notes/film ]
 holds a/notes/deep/note edited
 [ ! -e a/papers ]
 ok 'an edit and a delete follow a folder that the other side renamed'
 
-rm a/three && echo private >a/debug.log && mkfifo a/pipe && touch a/$'line\nbreak'
+rm a/three
+echo private >a/debug.log
+mkfifo a/pipe
+touch a/$'line\nbreak'
 for name in .kepler/state.db "$(printf %0300d 0)"; do echo text | kepler put --quiet - "shared/$name"; done
 refuses 'its name cannot be stored' kepler sync --two-way a $store --exclude three --exclude '*.log' --bwlimit 1M
 says a 'skipped: 2'
 refuses 'debug.log' kepler stat shared/debug.log
-rm a/pipe a/line* && kepler rm "shared/$name"
+rm a/pipe a/line*
+kepler rm "shared/$name"
 kepler sync --two-way a --exclude '!'
 both
 holds a/three edited
 ok 'skipped names are reported, and changing the rules deletes nothing'
 
-mkdir outside && ln -s ../outside a/door
+mkdir outside
+ln -s ../outside a/door
 echo text | kepler put --quiet - shared/door/file
 both
 rmdir outside
@@ -99,7 +114,8 @@ ok "the store's concurrent versions become files, and a read-only key follows th
 surface() {
   local marks=() folder
   for folder; do
-    echo "save ${#marks[@]}" >"$folder/draft" && both
+    echo "save ${#marks[@]}" >"$folder/draft"
+    both
     marks+=("Kepler-Attributes: sync=$(kepler stat shared/draft --json | jq -r '.versions[0].attributes.sync')")
   done
   put() { api /v1/files/shared/draft --header "${marks[$1]}" --upload-file - >/dev/null; }
@@ -108,7 +124,8 @@ surface() {
     kepler stat shared/draft --json | jq -e '.versions | length == 2' && [ "$(kepler cat shared/draft)" = 'save 1' ]
   }
   eventually at_once
-  once b && both
+  once b
+  both
 }
 surface a a
 [ "$(cat a/draft*)" = 'save 1' ]
@@ -118,7 +135,8 @@ ok "a save that surfaces late is dropped if its writer has replaced it, and is o
 
 # The status lists 100 files, and the sync sends 48 at a time.
 count=$(scaled 520 110)
-mkdir a/many && seq "$count" | split --lines 1 - a/many/
+mkdir a/many
+seq "$count" | split --lines 1 - a/many/
 crash 1
 refuses 'no response' once a
 says a offline

@@ -4,7 +4,10 @@
 member_cluster 1
 stored() { api "/v1/files?prefix=$1/" | jq --raw-output '.files[].name | select(endswith("/") | not)' | xargs; }
 
-mkdir -p docs && echo milk >docs/list && echo diary >docs/diary && touch docs/.DS_Store "docs/~\$list"
+mkdir -p docs
+echo milk >docs/list
+echo diary >docs/diary
+touch docs/.DS_Store "docs/~\$list"
 refuses 'give kepler:FOLDER' kepler sync --two-way docs
 kepler sync --two-way docs kepler:documents --exclude diary --dry-run >said
 grep -q 'would send list' said
@@ -22,7 +25,8 @@ grep -q 'would delete list in the store' said
 ok "a member's folder is in their home and remembers its rules, and a dry run changes nothing"
 
 mkdir -p a/app/build b/app/build
-echo old >a/app/old.log && echo mine >b/app/build/out
+echo old >a/app/old.log
+echo mine >b/app/build/out
 once a
 printf 'build/\n*.log\n' >a/app/.keplerignore
 once a b a
@@ -40,13 +44,16 @@ chmod +x bin/notify-send
 key=$(key_for shared/)
 PATH=$work/bin:$PATH DBUS_SESSION_BUS_ADDRESS=disabled: KEPLER_TOKEN=$key follow b
 eventually says b 'up to date'
-echo '*.log' >a/app/.keplerignore && once a
+echo '*.log' >a/app/.keplerignore
+once a
 eventually kepler stat shared/app/build/out
 kepler sync --list --json | jq --exit-status '[.folders[] | [.folder, .running]] == [["shared/", false], ["shared/", true], ["anna/documents/", false]]'
 ok 'a running sync follows its ignore files, and is listed'
 
 kepler sync --pause b
-echo ours >'b/<note>' && echo theirs >'a/<note>' && once a
+echo ours >'b/<note>'
+echo theirs >'a/<note>'
+once a
 refuses --resume kepler sync --status b
 says b ': on hold'
 refuses --resume once b
@@ -55,7 +62,8 @@ kepler sync --resume b
 eventually grep 'Sync conflict .*&lt;note&gt;' notified
 ok 'a paused sync waits, and a conflict is announced'
 
-seq 40 | split --lines 1 - a/x && once a
+seq 40 | split --lines 1 - a/x
+once a
 has_all() { cat b/x* | cmp - <(seq 40); }
 eventually has_all
 kepler sync --pause b

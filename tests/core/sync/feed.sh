@@ -10,8 +10,11 @@ for name in kept replaced deleted moved; do put shared/$name; done
 eventually caught_up 1
 first=$(now) cursor=$first
 api '/v1/files?prefix=shared/' | jq '.files[] | {name, file: .}' >known
-put shared/replaced && put shared/new && admin put secret
-kepler rm shared/deleted && kepler mv shared/moved shared/there
+put shared/replaced
+put shared/new
+admin put secret
+kepler rm shared/deleted
+kepler mv shared/moved shared/there
 eventually caught_up 1
 while api "/v1/changes?prefix=shared/&limit=2&cursor=$cursor" >page; do
   jq '.changes[]' page >>known

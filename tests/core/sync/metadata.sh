@@ -10,7 +10,8 @@ echo text | tee a/anna/{old/inner,ruled,edited}/file >a/anna/notes
 once a b
 printf '*.log\n/anna/ruled/.DS_Store\n' >b/.keplerignore
 litter b b/anna/{old,old/inner,ruled,edited}
-mkdir b/{.AppleDouble,.comments} && touch b/{.AppleDouble,.comments}/notes
+mkdir b/{.AppleDouble,.comments}
+touch b/{.AppleDouble,.comments}/notes
 touch b/anna/build.log b/anna/edited/.file.swp
 once b
 says b 'up to date'

@@ -3,11 +3,15 @@
 . "$(dirname "$0")/../../harness/shell/sync.sh"
 member_cluster 1
 stored() { [ "$(api '/v1/files?prefix=shared/many/x' | jq '[.files[] | select(.size > 0)] | length')" = "$1" ]; }
-mkdir -p a/many && seq 40 | split --lines 1 - a/many/x
+mkdir -p a/many
+seq 40 | split --lines 1 - a/many/x
 once a b
 
-mkdir -p a/.git/objects && echo object >a/.git/objects/pack && once a
-rm a/.git/objects/pack a/many/xa[a-j] && once a
+mkdir -p a/.git/objects
+echo object >a/.git/objects/pack
+once a
+rm a/.git/objects/pack a/many/xa[a-j]
+once a
 stored 30
 truncate --size 0 a/many/xa[k-z]
 echo text >a/unrelated
@@ -33,10 +37,14 @@ rm b/renamed/.DS_Store
 agree a b
 ok 'a renamed folder is moved as a whole, with its excluded files'
 
-mkdir a/app a/site && echo key >a/app/.keplerignore && echo page >a/site/index
+mkdir a/app a/site
+echo key >a/app/.keplerignore
+echo page >a/site/index
 once a b
 echo secret | tee b/app/key >b/site/key
-rm -r a/app && mv a/site a/www && once a
+rm -r a/app
+mv a/site a/www
+once a
 kepler sync --two-way b --exclude /site/key --quiet
 once b a
 holds b/www/index page
@@ -67,7 +75,8 @@ exec 5>a/small
 echo half >&5
 echo text >a/later
 eventually kepler stat shared/later
-echo whole >&5 && exec 5>&-
+echo whole >&5
+exec 5>&-
 is_whole() { kepler cat shared/small | grep whole; }
 eventually is_whole
 [ "$(api /v1/versions/shared/small | jq --compact-output '[.versions[].size]')" = '[11,5]' ]

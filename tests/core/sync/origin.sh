@@ -10,13 +10,15 @@ tar -C a --exclude video -c . | tar -C copy -x
 once copy 2>said
 grep -q 'was copied or restored' said
 holds copy/video video
-mv copy moved && rm moved/old
+mv copy moved
+rm moved/old
 once moved a
 [ ! -e a/old ]
 ok 'a partial copy is merged, and a moved folder keeps its state'
 
 if [ -f /etc/machine-id ]; then
-  echo another >machine-id && mount --bind machine-id /etc/machine-id
+  echo another >machine-id
+  mount --bind machine-id /etc/machine-id
   rm moved/video
   once moved 2>said
   umount /etc/machine-id
@@ -26,7 +28,8 @@ if [ -f /etc/machine-id ]; then
 fi
 
 truncate --size 8192 a/.kepler/state.db
-rm a/video && echo new >a/new
+rm a/video
+echo new >a/new
 refuses 'is damaged' kepler sync --status a
 once a 2>said
 grep -q 'is damaged, and was set aside' said
@@ -37,7 +40,8 @@ ok 'a damaged state is set aside, and the rules stay'
 
 refuses 'has a two-way sync of its own' kepler sync --two-way a/work/team kepler:anna/team
 [ ! -e a/work/team ]
-mkdir team && echo plan >team/plan
+mkdir team
+echo plan >team/plan
 kepler sync --two-way team kepler:anna/team --quiet
 mv team a/work/
 once a

@@ -8,7 +8,8 @@ python3 "$root/tests/core/sync/pages.py" "$(cat n1.pid)"
 ok 'each file of a page has its own outcome, and pages are limited'
 
 # Of these, a command sends 16 alone.
-mkdir -p tree/z-folder && seq 24 | split --lines 1 - tree/x
+mkdir -p tree/z-folder
+seq 24 | split --lines 1 - tree/x
 : >tree/z-empty
 ln -s xaa tree/z-link
 chmod 600 tree/xax
@@ -27,7 +28,8 @@ puts() {
 
 puts 16 kepler sync --quiet tree "$store/synced"
 stored synced
-mkdir larger && head -c $((40 * 65536)) /dev/urandom | split --bytes 65536 - larger/x
+mkdir larger
+head -c $((40 * 65536)) /dev/urandom | split --bytes 65536 - larger/x
 puts 16 kepler put --quiet --recursive larger shared/put
 kepler get --quiet --recursive shared/put fetched
 agree larger fetched
@@ -50,7 +52,8 @@ proxied refuses 'another client has written' kepler put --force tree/x* shared/r
 upload=$!
 has_all() { api '/v1/files?prefix=shared/raced/x' | jq --exit-status '.files | length == 24'; }
 eventually has_all
-mkdir theirs && seq 101 124 | split --lines 1 - theirs/x
+mkdir theirs
+seq 101 124 | split --lines 1 - theirs/x
 kepler put --quiet --force theirs/x* shared/raced/
 : >faults
 wait $upload

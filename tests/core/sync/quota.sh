@@ -11,7 +11,8 @@ once a
 mkdir -p a/anna a/shared
 head -c 2950000 /dev/urandom >a/anna/film
 once a
-mv a/anna/film a/anna/cut && echo credits >>a/anna/cut
+mv a/anna/film a/anna/cut
+echo credits >>a/anna/cut
 head -c 2000000 /dev/urandom | split --bytes 100000 - a/anna/photo
 refuses 'keeps 1 file that you deleted until anna/cut is sent' once a
 [ "$(stored anna/)" = anna/film ]
@@ -52,12 +53,15 @@ admin kepler rm --purge --deleted -rf anna
 head -c 950000 /dev/urandom | kepler put --quiet - anna/club/film
 kepler access anna/club/ --write ben
 ben once b
-head -c 200000 /dev/urandom >b/anna/club/clip && rm b/anna/club/film
+head -c 200000 /dev/urandom >b/anna/club/clip
+rm b/anna/club/film
 ben once b
 [ "$(stored anna/club/)" = anna/club/clip ]
 ok "a member's delete makes room in a quota that he may not read"
 
-mkdir -p b/ben/trip && head -c 900000 /dev/urandom >b/ben/trip/video && echo plan >b/ben/trip/plan
+mkdir -p b/ben/trip
+head -c 900000 /dev/urandom >b/ben/trip/video
+echo plan >b/ben/trip/plan
 ben once b
 mv b/ben/trip b/anna/club/
 ben refuses quota once b

@@ -14,10 +14,15 @@ for folder in a b c; do KEPLER_URL=$all follow $folder; done
 for step in $(seq "$steps"); do
   folder=${folders[RANDOM % 3]}
   file=$folder/${names[RANDOM % 5]} other=$folder/${names[RANDOM % 5]}
-  echo "$step" >next && cp next saving && mv saving "$folder/only-$folder"
+  echo "$step" >next
+  cp next saving
+  mv saving "$folder/only-$folder"
   # Renames that replace nothing show exactly which contents a user gave up.
   case $((RANDOM % 10)) in
-    0) unfollow "$folder" && KEPLER_URL=$all follow "$folder" ;;
+    0)
+      unfollow "$folder"
+      KEPLER_URL=$all follow "$folder"
+      ;;
     1) mv "$file" "given-up/$step" 2>/dev/null || true ;;
     2) mv --no-clobber "$file" "$other" 2>/dev/null || true ;;
     *)

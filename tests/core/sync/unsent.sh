@@ -5,13 +5,17 @@ member_cluster 1
 store=kepler:
 count_of() { api "/v1/files?prefix=$1" | jq '[.files[] | select(.size > 0)] | length'; }
 mkdir bin
-printf '#!/bin/sh\necho "$@" >>%s/notifications\n' "$work" >bin/notify-send && chmod +x bin/notify-send
+printf '#!/bin/sh\necho "$@" >>%s/notifications\n' "$work" >bin/notify-send
+chmod +x bin/notify-send
 export PATH=$work/bin:$PATH DBUS_SESSION_BUS_ADDRESS=disabled:
 
 once a
-mkdir -p a/anna/photos && seq 3 | split --lines 1 - a/anna/photos/ && echo text >a/anna/junk
+mkdir -p a/anna/photos
+seq 3 | split --lines 1 - a/anna/photos/
+echo text >a/anna/junk
 once a
-mv a/anna/photos a/photos && echo edited >a/photos/aa
+mv a/anna/photos a/photos
+echo edited >a/photos/aa
 refuses 'such as anna/' once a
 refuses 'failed: 3' kepler sync --status a
 says a "kepler rm 'anna/photos/aa'"
@@ -27,7 +31,8 @@ unfollow a
 ok 'files that are moved where the member may not write fail, and stay in the store'
 
 admin kepler quota shared 100KB
-rm a/shared/photos/aa && head -c 200K /dev/urandom >a/shared/retouched
+rm a/shared/photos/aa
+head -c 200K /dev/urandom >a/shared/retouched
 : >notifications
 follow a
 eventually grep 'retouched.*quota' notifications
@@ -42,18 +47,23 @@ ok 'a delete waits for an upload that a quota refuses'
 mv a/shared/retouched a/shared/$'line\nbreak'
 refuses 'cannot be stored' once a
 [ "$(count_of shared/retouched)" = 1 ]
-rm a/shared/line* && mkfifo a/shared/pipe
+rm a/shared/line*
+mkfifo a/shared/pipe
 once a
 says a 'up to date'
 [ "$(count_of shared/retouched)" = 0 ]
 ok 'a name that cannot be stored is a failure, and a pipe is none'
 
-seq 25 | split --lines 1 - a/anna/scan && once a
-rm a/anna/scan* && once a
+seq 25 | split --lines 1 - a/anna/scan
+once a
+rm a/anna/scan*
+once a
 [ "$(count_of anna/scan)" = 0 ]
 ok 'files that came and went between single runs are no mass deletion'
 
-mkdir -p tree/app && echo '*.env' >tree/app/.keplerignore && echo secret | tee tree/app/a.env >tree/b.env
+mkdir -p tree/app
+echo '*.env' >tree/app/.keplerignore
+echo secret | tee tree/app/a.env >tree/b.env
 kepler sync tree kepler:anna/all 2>&1 | grep 'uploaded too.*app/.keplerignore'
 kepler put -r tree anna/put-all 2>&1 | grep 'uploaded too.*app/.keplerignore'
 [ "$(count_of anna/all/) $(count_of anna/put-all/)" = '3 3' ]

@@ -86,7 +86,10 @@ echo '#[test] fn with_env() { skip::needs_programs!("env"); }' >tests/scenarios.
 echo '#[test] fn with_nothing() {} mod scenarios { #[test] fn of_a_crate() {} }' >tests/unit.rs
 mkdir benches bin tests/vectors
 touch benches/endtoend.rs tests/vectors/ring.py
-for program in tests/tools/lint bin/make bin/npm; do printf '#!/bin/sh\n' >$program && chmod +x $program; done
+for program in tests/tools/lint bin/make bin/npm; do
+  printf '#!/bin/sh\n' >$program
+  chmod +x $program
+done
 PATH=$work/bin:$PATH
 cargo fmt --all
 

@@ -55,12 +55,14 @@ create_host() {
   done
   on "$host" sh -ec "
     hostname $host
-    mount -t tmpfs -o mode=755 tmpfs /run && mkdir -p /run/systemd/system /run/lock
+    mount -t tmpfs -o mode=755 tmpfs /run
+    mkdir -p /run/systemd/system /run/lock
     printf '127.0.0.1 localhost\n192.0.2.1 nas\n192.0.2.2 attic\n192.0.2.3 pi\n' > /etc/hosts
     sed '1c#!$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))') -IS' '$root/tests/scenarios/packaging/systemctl' > /usr/bin/systemctl
     # Whatever this machine has of KeplerFS, and what slows apt down or keeps it from stopping services.
     rm -rf /etc/kepler /var/lib/kepler /usr/local/bin/kepler* /var/lib/apt/lists/* /usr/sbin/policy-rc.d
-    rm -f /etc/dpkg/dpkg.cfg.d/* && echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/fast
+    rm -f /etc/dpkg/dpkg.cfg.d/*
+    echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/fast
     ln -sf /bin/true /usr/bin/mandb
     userdel kepler 2>/dev/null || true
     mount -t tmpfs tmpfs '$root'"
@@ -153,8 +155,13 @@ ok "the founder refills a replaced disk"
 
 # refused SETTING=VALUE REASON
 refused() { [[ $(on attic kepler init --set "$1" 2>&1) == *"$2"* ]] || fail "$1 was not refused with '$2'"; }
-on attic sh -ec 'mount -t tmpfs -o mode=755 tmpfs /mnt && cd /mnt && mkdir -p disk2 disk3 absent used/photos && mkdir -m 700 closed closed/in
-  ln -s /home link && mount -t tmpfs -o mode=755 tmpfs disk2 && cp /etc/kepler/node.key root.key
+on attic sh -ec 'mount -t tmpfs -o mode=755 tmpfs /mnt
+  cd /mnt
+  mkdir -p disk2 disk3 absent used/photos
+  mkdir -m 700 closed closed/in
+  ln -s /home link
+  mount -t tmpfs -o mode=755 tmpfs disk2
+  cp /etc/kepler/node.key root.key
   echo LABEL=absent /mnt/absent ext4 nofail 0 0 > /etc/fstab'
 refused CHUNK_DIRS=/mnt/absent 'is not mounted'
 refused BACKUP_DIRS=/mnt/link/usb 'may not write below /home'

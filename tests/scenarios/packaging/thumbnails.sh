@@ -8,7 +8,8 @@ cd "$work"
 ffmpeg -nostdin -loglevel error -f lavfi -i testsrc=duration=1 video.mp4 -frames:v 1 photo.jpg
 heif-enc -o photo.heic photo.jpg >/dev/null
 jpegtran -progressive -crop 6000x4000+0+0 photo.jpg >progressive.jpg
-cp photo.jpg long.jpg && truncate --size 33M long.jpg
+cp photo.jpg long.jpg
+truncate --size 33M long.jpg
 cat >page.pdf <<'PDF'
 %PDF-1.4
 1 0 obj <</Type/Catalog/Pages 2 0 R>> endobj

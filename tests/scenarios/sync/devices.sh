@@ -33,7 +33,8 @@ once all
 holds all/anna/mine anna/mine
 holds all/films/old/one films/old/one
 [ "$(cd all && echo *)" = 'anna films shared' ]
-echo new >all/anna/new && echo stray >all/stray
+echo new >all/anna/new
+echo stray >all/stray
 refuses 'stray: you may not store files here' once all
 kepler stat anna/new
 rm all/stray

@@ -44,7 +44,8 @@ listings=$(requests files 1 2 3)
 [ "$listings" -gt 0 ]
 export KEPLER_URL=http://127.0.0.1:8001,http://127.0.0.1:8001
 for save in 1 2 3; do
-  echo $save >a/note && once a
+  echo $save >a/note
+  once a
   eventually holds b/note $save
 done
 echo back >b/answer

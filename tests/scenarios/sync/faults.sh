@@ -23,11 +23,15 @@ proxied once a
 once b a
 holds a/note edited
 holds a/note\ \(conflict* "$hidden"
-rm a/note\ * && once a b
+rm a/note\ *
+once a b
 ok 'an upload keeps a concurrent version that its client has not seen'
 
 for status in 502 504; do
-  mkdir a/old && echo inner >a/old/file && echo doomed >a/doomed && once a
+  mkdir a/old
+  echo inner >a/old/file
+  echo doomed >a/doomed
+  once a
   echo "$status (PUT|POST|DELETE) " >faults
   for change in 'echo first >a/note' 'rm a/doomed' "mv a/old a/$status"; do
     eval "$change"
@@ -46,7 +50,8 @@ done
 
 # approve STATUS: deletes most files in `a`, and approves that while the proxy answers approvals with STATUS.
 approve() {
-  seq 20 | split --lines 1 - a/x && once a b
+  seq 20 | split --lines 1 - a/x
+  once a b
   age a b
   rm a/x*
   refuses paused once a
@@ -71,7 +76,8 @@ says a 'failed: 1'
 once b
 holds b/note 504
 [ ! -e b/502/file ]
-crash 1 && start 1
+crash 1
+start 1
 eventually once a b
 agree a b
 ok 'a full node keeps the old version, takes deletes, and gets the file once it has room'

@@ -24,8 +24,12 @@ agree a b
 ok 'rm -rf pauses, and the files come back'
 
 for _ in 1 2; do
-  mkdir away && mv a/xa[a-n] away && once a
-  mv away/* a && rmdir away && once a
+  mkdir away
+  mv a/xa[a-n] away
+  once a
+  mv away/* a
+  rmdir away
+  once a
 done
 ok 'files that came back no longer count as deleted'
 
@@ -43,7 +47,8 @@ refuses 'cannot be used' kepler sync --two-way a $store --delete
 umount --lazy b
 eventually grep 'may not be mounted' b.log
 refuses 'may not be mounted' kepler sync --status b
-echo new >a/new && once a
+echo new >a/new
+once a
 stored 30
 [ -z "$(ls -A b)" ]
 mount --bind disk b
@@ -54,22 +59,27 @@ rm a/x*
 refuses paused once a
 # A watcher would carry out the first deletes before it sees the others.
 kill -STOP "$(cat b.pid)"
-kepler sync --resume apply a && once a
+kepler sync --resume apply a
+once a
 kill -CONT "$(cat b.pid)"
 stored 0
 eventually agree a b
 unfollow b
 ok 'an intended mass deletion goes on, and a running sync does not ask again'
 
-mkdir a/sub && echo text >a/sub/file && once a b
+mkdir a/sub
+echo text >a/sub/file
+once a b
 mount -t tmpfs tmpfs a/sub
 once a b
 holds b/sub/file text
 umount a/sub
 exec 5>>b/new
-echo replaced >a/new && once a
+echo replaced >a/new
+once a
 refuses 'open in another program' once b
-echo late >&5 && exec 5>&-
+echo late >&5
+exec 5>&-
 once b a
 grep -q late a/new\ \(conflict*
 ok 'a mount hides no files, and an open file is not replaced'
@@ -113,10 +123,16 @@ says b 'kepler login'
 once b a
 ok 'a revoked key ends the sync'
 
-crash 1 && cp -a kepler-data backup && start 1
-echo newer >a/keyed && echo newer >a/since
+crash 1
+cp -a kepler-data backup
+start 1
+echo newer >a/keyed
+echo newer >a/since
 once a b
-crash 1 && rm -r kepler-data && mv backup kepler-data && start 1
+crash 1
+rm -r kepler-data
+mv backup kepler-data
+start 1
 for folder in a b; do refuses 'restored from a backup' once $folder; done
 holds a/keyed newer
 for folder in a b; do kepler sync --resume keep $folder; done

@@ -27,7 +27,8 @@ if grep enable calls; then fail 'a unit that did not start was enabled'; fi
 rm broken
 touch 'my files/a.log' 'my files/b'
 # The first pass does not wait for a file that is still being written.
-exec 5>'my files/open' && echo half >&5
+exec 5>'my files/open'
+echo half >&5
 DISPLAY='' WAYLAND_DISPLAY='' USER=no-such-user kepler sync --two-way 'my files' --install 2>said 5>&-
 exec 5>&-
 grep -q enable-linger said

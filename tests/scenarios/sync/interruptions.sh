@@ -16,12 +16,14 @@ for line in sys.stdin:
     if line.startswith("111"): os.utime(file)'
 # The sync finds it when it reads recent files again. The end of this script waits for that.
 
-echo short >a/note && once a b
+echo short >a/note
+once a b
 head -c 2M /dev/urandom >long
 admin kepler quota shared 1MB
 cp long a/note
 refuses quota once a
-echo short >a/note && once a
+echo short >a/note
+once a
 admin kepler quota shared none
 cp long b/note
 eventually once b
@@ -29,7 +31,9 @@ once a
 cmp long a/note
 ok "another machine's write is not taken for one that was refused"
 
-echo first >a/small && head -c 3M /dev/urandom >a/slow && once a
+echo first >a/small
+head -c 3M /dev/urandom >a/slow
+once a
 follow b --bwlimit 20K
 is_recorded() {
   python3 -c 'import sqlite3; assert ("small",) in sqlite3.connect("b/.kepler/state.db").execute("SELECT path FROM entries WHERE has_base")'
@@ -50,12 +54,16 @@ ok 'a one-way sync neither deletes nor copies the state'
 
 token=$(new_member ben --write shared --read films)
 KEPLER_TOKEN=$token follow b
-echo one >b/shown && eventually kepler stat shared/shown
+echo one >b/shown
+eventually kepler stat shared/shown
 admin kepler user set ben --revoke films
-once a && echo two >a/shown && once a
+once a
+echo two >a/shown
+once a
 eventually holds b/shown two
 admin kepler user set ben --revoke shared
-echo three >a/shown && once a
+echo three >a/shown
+once a
 eventually says b 'may not list'
 wait "$(cat b.pid)" || true
 admin kepler user set ben --write shared

@@ -7,7 +7,8 @@ names() { find "$1" -mindepth 1 -name .kepler -prune -o -printf '%P\n' | LC_ALL=
 # has FOLDER NAMES
 has() { [ "$(names "$1")" = "$2" ] || { echo "$1 has $(names "$1")" >&2 && false; }; }
 
-mkdir -p a/draft && seq 5 | split --lines 1 --suffix-length 1 - a/draft/
+mkdir -p a/draft
+seq 5 | split --lines 1 --suffix-length 1 - a/draft/
 once a b
 mv a/draft a/old
 kepler rm shared/draft/d
@@ -40,7 +41,8 @@ passes 2
 move a
 echo 'moving GET /v1/changes' >faults
 eventually is_stored old/raced raced
-echo edited >b/old/a && echo new >b/old/new
+echo edited >b/old/a
+echo new >b/old/new
 passes 3
 move b
 says b 'waiting until the store has moved'
@@ -58,13 +60,17 @@ has a 'new new/a new/b new/c new/new new/raced other'
 holds b/new/.DS_Store private
 ok "saves during a folder's move follow it, also across a restart, and other saves do not wait for it"
 
-mkdir -p b/name/inner && once b
-echo text >a/name && once a b
+mkdir -p b/name/inner
+once b
+echo text >a/name
+once a b
 holds b/name text
 ok 'a folder without files gives way to a file of its name'
 
 store=kepler:shared/inner
-mkdir c && seq 3 | split --lines 1 --suffix-length 1 - c/ && once c
+mkdir c
+seq 3 | split --lines 1 --suffix-length 1 - c/
+once c
 kepler mv shared/inner shared/renamed
 refuses 'seems to be renamed' once c
 has c 'a b c'
@@ -72,7 +78,8 @@ kepler mv shared/renamed shared/inner
 once c
 kepler mv shared/inner shared/renamed
 refuses 'seems to be renamed' once c
-kepler sync --resume keep c && once c d
+kepler sync --resume keep c
+once c d
 has d 'a b c'
 for name in a b c; do kepler rm shared/inner/$name; done
 once c
@@ -80,10 +87,13 @@ has c ''
 ok 'a rename of the synchronized folder asks, and a delete of its few files does not'
 
 store=kepler:shared/first
-mkdir e && seq 3 | split --lines 1 --suffix-length 1 - e/ && once e f
+mkdir e
+seq 3 | split --lines 1 --suffix-length 1 - e/
+once e f
 kepler mv shared/first shared/second
 refuses 'seems to be renamed' once e
-echo saved >e/a && seq 4 7 | split --lines 1 --suffix-length 1 - e/new
+echo saved >e/a
+seq 4 7 | split --lines 1 --suffix-length 1 - e/new
 kepler mkdir shared/first
 for folder in e f; do refuses "kepler mv --no-clobber 'shared/second' 'shared/first'" once $folder; done
 holds f/a 1
@@ -95,9 +105,12 @@ holds f/a saved
 ok 'an edit waits until the synchronized folder is back, also if its old name is in use again'
 
 store=kepler:shared/before
-mkdir i && seq 3 | split --lines 1 --suffix-length 1 - i/ && once i
+mkdir i
+seq 3 | split --lines 1 --suffix-length 1 - i/
+once i
 kepler mv shared/before shared/after
-echo saved >i/a && kepler rm shared/after/c
+echo saved >i/a
+kepler rm shared/after/c
 refuses "'kepler:shared/after'\` follows it" once i
 rm i/b
 refuses 'seems to be renamed' once i
@@ -110,13 +123,16 @@ agree i j
 ok 'the sync accepts the new name of its folder, and applies the changes of both sides'
 
 store=kepler:shared/twice
-mkdir -p g/one && seq 3 | split --lines 1 --suffix-length 1 - g/one/ && once g
+mkdir -p g/one
+seq 3 | split --lines 1 --suffix-length 1 - g/one/
+once g
 mv g/one g/two
 rm -f held
 echo 'hold POST /v1/folders/move' >faults
 proxied follow g
 eventually rm held
-mv g/two g/three && echo saved >g/other
+mv g/two g/three
+echo saved >g/other
 eventually is_stored twice/other saved
 : >faults
 eventually grep 'moved two/ to three/' g.log
@@ -126,7 +142,9 @@ has h 'other three three/a three/b three/c'
 ok 'a folder that is renamed again during its move is moved again'
 
 store=kepler:shared/feed
-mkdir -p k/many && seq 200 | split --lines 1 - k/many/ && once k
+mkdir -p k/many
+seq 200 | split --lines 1 - k/many/
+once k
 cursor=$(api /v1/changes | jq --raw-output .cursor)
 api "/v1/changes?cursor=$cursor&wait=55" >first.json &
 kepler mv shared/feed/many shared/feed/moved
@@ -150,9 +168,14 @@ once k
 ok 'a folder that is deleted during a download stays deleted'
 
 store=kepler:shared/chain
-mkdir -p l/current l/next && echo 1 >l/current/a && echo 2 >l/next/a && once l
-echo old >l/current/unsent && echo new >l/next/unsent
-kepler mv shared/chain/current shared/chain/previous && kepler mv shared/chain/next shared/chain/current
+mkdir -p l/current l/next
+echo 1 >l/current/a
+echo 2 >l/next/a
+once l
+echo old >l/current/unsent
+echo new >l/next/unsent
+kepler mv shared/chain/current shared/chain/previous
+kepler mv shared/chain/next shared/chain/current
 once l
 [ "$(cat l/previous/* l/current/* | xargs)" = '1 old 2 new' ]
 [ ! -e l/next ]

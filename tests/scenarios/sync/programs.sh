@@ -14,18 +14,25 @@ for word in one two three; do
 done
 echo first >b/report.docx
 eventually agree a b
-echo lock >'b/~report.docx' && echo second >b/new.tmp
-mv b/report.docx b/old.tmp && mv b/new.tmp b/report.docx && rm b/old.tmp 'b/~report.docx'
+echo lock >'b/~report.docx'
+echo second >b/new.tmp
+mv b/report.docx b/old.tmp
+mv b/new.tmp b/report.docx
+rm b/old.tmp 'b/~report.docx'
 mv b/letter b/Letter
 eventually agree a b
 holds a/report.docx second
 ok 'vim, a save by rename and a case-only rename'
 
 git init --quiet --template= --initial-branch main a/repo
-mkdir a/repo/src && echo main >a/repo/src/file && echo old >a/repo/old
+mkdir a/repo/src
+echo main >a/repo/src/file
+echo old >a/repo/old
 commit a/repo
 git -C a/repo checkout --quiet -b other
-rm -r a/repo/src && echo other >a/repo/src && mv a/repo/old a/repo/new
+rm -r a/repo/src
+echo other >a/repo/src
+mv a/repo/old a/repo/new
 commit a/repo
 eventually agree a b
 crash 1

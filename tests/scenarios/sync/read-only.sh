@@ -3,7 +3,9 @@
 . "$(dirname "$0")/../../harness/shell/sync.sh"
 export REPLICATION_FACTOR=2
 member_cluster 2
-mkdir a && echo old >a/note && once a
+mkdir a
+echo old >a/note
+once a
 crash 2
 seq 3 | split --lines 1 - a/
 is_offline() {

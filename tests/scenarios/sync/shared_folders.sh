@@ -6,12 +6,15 @@ ben_key=$(new_member ben --write shared)
 ben() { KEPLER_TOKEN=$ben_key "$@"; }
 is_stored() { [ "$(kepler cat "$1")" = "$2" ]; }
 
-mkdir -p part/sub && seq 4 | split --lines 1 --suffix-length 1 - part/
+mkdir -p part/sub
+seq 4 | split --lines 1 --suffix-length 1 - part/
 once part
 store=kepler: once whole
 store=kepler:shared/sub once inner
 echo private >whole/shared/.DS_Store
-echo from-whole >whole/shared/a && echo from-part >part/b && echo from-inner >inner/new
+echo from-whole >whole/shared/a
+echo from-part >part/b
+echo from-inner >inner/new
 kepler rm shared/c
 admin kepler mv shared household
 kepler rm household/d
@@ -34,7 +37,8 @@ eventually says part 'up to date'
 eventually says whole 'up to date'
 admin kepler mv household ours
 eventually test -d whole/ours
-echo saved >whole/ours/a && echo saved >part/b
+echo saved >whole/ours/a
+echo saved >part/b
 eventually is_stored ours/a saved
 eventually is_stored ours/b saved
 [ ! -e whole/household ]
@@ -42,11 +46,14 @@ unfollow part whole
 ok 'so do running syncs'
 
 store=kepler:
-mkdir whole/anna/trip && echo 1 >whole/anna/trip/photo && once whole
+mkdir whole/anna/trip
+echo 1 >whole/anna/trip/photo
+once whole
 kepler access anna/trip/ --write ben
 ben once bens
 mv whole/anna/trip whole/anna/rome
-mkdir whole/anna/trip && echo 2 | tee whole/anna/trip/photo >whole/anna/trip/surprise
+mkdir whole/anna/trip
+echo 2 | tee whole/anna/trip/photo >whole/anna/trip/surprise
 echo 3 >whole/anna/rome/photo
 once whole
 is_stored anna/trip/photo 2
@@ -69,17 +76,23 @@ if KEPLER_TOKEN=$scanner api /v1/changes 2>&1 | grep -e anna/ -e ours; then fail
 ok 'the feed names no shared folder that the key may not list'
 
 for name in tax family; do
-  mkdir whole/anna/$name && echo $name >whole/anna/$name/file && once whole
+  mkdir whole/anna/$name
+  echo $name >whole/anna/$name/file
+  once whole
   kepler access anna/$name/ --write ben
 done
 once whole
-echo private >whole/anna/tax/unsent && echo public >whole/anna/family/unsent
-kepler mv anna/tax anna/between && kepler mv anna/family anna/tax && kepler mv anna/between anna/family
+echo private >whole/anna/tax/unsent
+echo public >whole/anna/family/unsent
+kepler mv anna/tax anna/between
+kepler mv anna/family anna/tax
+kepler mv anna/between anna/family
 once whole
 holds whole/anna/tax/file family
 if grep -r private whole/anna/tax || grep -r public whole/anna/family; then fail 'a file went to the wrong folder'; fi
 [ "$(cat whole/anna/*/unsent | sort | xargs)" = 'private public' ]
-mkdir whole/home && echo saved >whole/ours/late
+mkdir whole/home
+echo saved >whole/ours/late
 admin kepler mv ours home
 once whole
 is_stored home/late saved

@@ -15,7 +15,9 @@ sees() {
 answer() { kepler sync --resume "$1" "$2" && once "$2"; }
 
 ben once b
-mkdir -p a/shared/photos && seq 20 | split --lines 1 - a/shared/photos/ && touch --date 2017-07-14 a/shared/photos/*
+mkdir -p a/shared/photos
+seq 20 | split --lines 1 - a/shared/photos/
+touch --date 2017-07-14 a/shared/photos/*
 once a
 ben once b
 rm -r b/shared/photos
@@ -23,12 +25,20 @@ ben refuses '20 in the store' once b
 ben answer apply b
 ok 'old files that were just fetched are not deleted without a question'
 
-mkdir a/anna/{papers,private} && echo 1 >a/anna/papers/ticket && echo 2 >a/anna/private/diary && once a
+mkdir a/anna/{papers,private}
+echo 1 >a/anna/papers/ticket
+echo 2 >a/anna/private/diary
+once a
 kepler access anna/papers/ --write ben
-cp -a a/anna/papers copy && rm -r a/anna/papers && mv copy a/anna/papers && once a
-echo 3 >a/anna/papers/ticket && echo secret >a/anna/private/key
+cp -a a/anna/papers copy
+rm -r a/anna/papers
+mv copy a/anna/papers
+once a
+echo 3 >a/anna/papers/ticket
+echo secret >a/anna/private/key
 kepler sync --two-way a --exclude /anna/private/key --quiet
-rm -r a/anna/papers && mv a/anna/private a/anna/papers
+rm -r a/anna/papers
+mv a/anna/private a/anna/papers
 refuses 'replaced the shared folder anna/papers/' once a
 ben sees anna/ papers/ticket
 sees anna/private/ diary
@@ -38,7 +48,9 @@ holds a/anna/papers\ \(conflict*/diary 2
 if kepler ls -r anna | grep /key; then fail 'an excluded file was sent'; fi
 ben sees anna/ papers/ticket
 ben once b
-mv b/anna/papers b/ben/ && mkdir b/anna/papers && echo 4 >b/anna/papers/note
+mv b/anna/papers b/ben/
+mkdir b/anna/papers
+echo 4 >b/anna/papers/note
 if said=$(ben once b 2>&1); then fail 'no question was asked'; fi
 [[ $said == *'replaced the shared folder'* && $said != *'fetched again'* ]] || fail "$said"
 sees anna/papers/ ticket
@@ -63,9 +75,12 @@ echo secret >a/anna/trip/key
 kepler sync --two-way a --exclude /anna/trip/key --quiet
 without_film() { ben kepler sync --two-way b --exclude /anna/papers/film --quiet; }
 without_film
-rm b/anna/trip/note && mv b/anna/trip/ticket b/anna/trip/receipt
-kepler rm anna/trip/scan && admin kepler rm --purge --deleted -rf anna/trip
-mv a/anna/trip a/anna/rome && once a
+rm b/anna/trip/note
+mv b/anna/trip/ticket b/anna/trip/receipt
+kepler rm anna/trip/scan
+admin kepler rm --purge --deleted -rf anna/trip
+mv a/anna/trip a/anna/rome
+once a
 without_film
 once a
 sees anna/rome/ 'film receipt'
@@ -81,18 +96,26 @@ ok 'a shared folder ends only after a question'
 
 echo 5 | kepler put --quiet - anna/club/list
 kepler access anna/club/ --write ben
-mkdir -p {a,first}/anna/club && echo 6 >a/anna/club/diary && echo 7 >first/anna/club/plan
+mkdir -p {a,first}/anna/club
+echo 6 >a/anna/club/diary
+echo 7 >first/anna/club/plan
 once first a
 ben sees anna/ 'club/list club/plan'
 holds a/anna/club\ \(conflict*/diary 6
 ok 'only a first sync merges a local folder into one that was shared meanwhile'
 
-printf '/club/own/\n*.env\n' >a/anna/.keplerignore && echo /anna/club/mine >b/.keplerignore
-mkdir a/anna/{club/own,app} && echo secret | tee a/anna/club/own/key >a/anna/app/a.env
+printf '/club/own/\n*.env\n' >a/anna/.keplerignore
+echo /anna/club/mine >b/.keplerignore
+mkdir a/anna/{club/own,app}
+echo secret | tee a/anna/club/own/key >a/anna/app/a.env
 once a
 ben once b
-mv a/anna/club a/anna/team && mv a/anna/app a/shared/ && once a a
-echo secret >b/anna/club/mine && rm b/anna/club/plan && echo 8 >b/anna/club/list
+mv a/anna/club a/anna/team
+mv a/anna/app a/shared/
+once a a
+echo secret >b/anna/club/mine
+rm b/anna/club/plan
+echo 8 >b/anna/club/list
 ben once b b
 once a
 sees anna/team/ list
@@ -112,7 +135,8 @@ mv b/shared/scans b/ben/
 ben refuses 'moved out of a shared folder' once b
 ben answer keep b
 holds b/shared/scans/1 'scan 1'
-ben kepler rm -rf ben/scans && rm -r b/ben/scans
+ben kepler rm -rf ben/scans
+rm -r b/ben/scans
 ben once b
 mv b/shared/scans b/ben/moved
 ben refuses '20 in the store' once b
