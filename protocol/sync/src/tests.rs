@@ -14,9 +14,10 @@ mod young_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_testkit::effort::{find_seed, seeds};
+use kepler_testkit::effort::{find_seed, seeds, with_seeds};
 use kepler_types::chunk::ChunkId;
 
+use self::world::Scenario::{ManyWriters, OneWriter, RestoredClients, RestoredStore};
 use crate::planted::{Bug, PLANTED};
 use crate::*;
 
@@ -83,8 +84,9 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
 
 #[test]
 fn the_invariants_hold_in_the_simulation() {
-    for seed in seeds(1_000, 100) {
-        assert_eq!(world::run(seed), Ok(()), "seed {seed}");
+    let scenarios = [OneWriter, ManyWriters, RestoredStore, RestoredClients];
+    for (scenario, seed) in with_seeds(scenarios, seeds(250, 25)) {
+        assert_eq!(world::run(scenario, seed), Ok(()), "seed {seed}, {scenario:?}");
     }
 }
 
@@ -94,43 +96,43 @@ fn the_simulation_finds_each_planted_bug() {
         Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
         RemovedByRestore, Resurrected, SharingChanged, StuckAtQuota,
     };
-    for (bug, known, violation) in [
-        (Bug::Unconditional, 29, Lost),
-        (Bug::DeleteWins, 5, Lost),
-        (Bug::AbsenceIsDeletion, 6, RemovedByRestore),
-        (Bug::TrustsReceipt, 26, RemovedByRestore),
-        (Bug::ForgetsSent, 64, Conflict),
-        (Bug::ForgetsFetched, 116, Conflict),
-        (Bug::KeepsSent, 400, Resurrected),
-        (Bug::ForgetsBase, 12, Resurrected),
-        (Bug::SendsOpenFiles, 1, HalfWritten),
-        (Bug::SkipsFlush, 0, Lost),
-        (Bug::TrustsCopiedState, 7, RemovedByRestore),
-        (Bug::DropsLateWrites, 1, Lost),
-        (Bug::KeepsOnlyHeldFiles, 2, Lost),
-        (Bug::EntersNestedFolder, 9, Lost),
-        (Bug::OneLane, 79, HeldUp),
-        (Bug::QuestionHoldsAll, 24, HeldUp),
-        (Bug::MoveHoldsSaves, 37, HeldUp),
-        (Bug::IgnoresMoves, 7, LeftBehind),
-        (Bug::LeavesSavesBehind, 7, LeftBehind),
-        (Bug::IgnoresFolderIds, 0, NotMovedWhole),
-        (Bug::SplitsFailedMove, 13, SharingChanged),
-        (Bug::EndsSharing, 12, SharingChanged),
-        (Bug::FillsReplacedFolder, 24, SharingChanged),
-        (Bug::StoresOwnFolders, 48, Resurrected),
-        (Bug::DeletesMakeNoRoom, 4, StuckAtQuota),
-        (Bug::ReleasesPredecessor, 4, DeletedEarly),
-        (Bug::DeletesBeforeSuccessor, 6, DeletedEarly),
-        (Bug::SkipsUnsentFiles, 27, FalselyUpToDate),
+    for (bug, scenario, known, violation) in [
+        (Bug::Unconditional, ManyWriters, 29, Lost),
+        (Bug::DeleteWins, ManyWriters, 5, Lost),
+        (Bug::AbsenceIsDeletion, RestoredStore, 6, RemovedByRestore),
+        (Bug::TrustsReceipt, RestoredStore, 26, RemovedByRestore),
+        (Bug::ForgetsSent, OneWriter, 64, Conflict),
+        (Bug::ForgetsFetched, OneWriter, 116, Conflict),
+        (Bug::KeepsSent, OneWriter, 400, Resurrected),
+        (Bug::ForgetsBase, OneWriter, 12, Resurrected),
+        (Bug::SendsOpenFiles, ManyWriters, 1, HalfWritten),
+        (Bug::SkipsFlush, OneWriter, 0, Lost),
+        (Bug::TrustsCopiedState, RestoredClients, 7, RemovedByRestore),
+        (Bug::DropsLateWrites, ManyWriters, 1, Lost),
+        (Bug::KeepsOnlyHeldFiles, RestoredStore, 2, Lost),
+        (Bug::EntersNestedFolder, ManyWriters, 9, Lost),
+        (Bug::OneLane, RestoredClients, 79, HeldUp),
+        (Bug::QuestionHoldsAll, OneWriter, 24, HeldUp),
+        (Bug::MoveHoldsSaves, ManyWriters, 37, HeldUp),
+        (Bug::IgnoresMoves, RestoredClients, 7, LeftBehind),
+        (Bug::LeavesSavesBehind, RestoredClients, 7, LeftBehind),
+        (Bug::IgnoresFolderIds, OneWriter, 0, NotMovedWhole),
+        (Bug::SplitsFailedMove, ManyWriters, 13, SharingChanged),
+        (Bug::EndsSharing, OneWriter, 12, SharingChanged),
+        (Bug::FillsReplacedFolder, OneWriter, 24, SharingChanged),
+        (Bug::StoresOwnFolders, OneWriter, 48, Resurrected),
+        (Bug::DeletesMakeNoRoom, OneWriter, 4, StuckAtQuota),
+        (Bug::ReleasesPredecessor, OneWriter, 4, DeletedEarly),
+        (Bug::DeletesBeforeSuccessor, RestoredStore, 6, DeletedEarly),
+        (Bug::SkipsUnsentFiles, RestoredClients, 27, FalselyUpToDate),
     ] {
         PLANTED.set(Some(bug));
         let seed = find_seed(bug, known, 5_000, |seed| {
-            let is_found = violation.is_likely_in(seed) && world::run(seed) == Err(violation);
+            let is_found = world::run(scenario, seed) == Err(violation);
             is_found.then(|| format!("{violation:?}"))
         });
         PLANTED.set(None);
-        assert_eq!(world::run(seed), Ok(()), "seed {seed} fails without {bug:?} too");
+        assert_eq!(world::run(scenario, seed), Ok(()), "seed {seed} fails without {bug:?} too");
     }
 }
 

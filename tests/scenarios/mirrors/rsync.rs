@@ -1,4 +1,4 @@
-//! Random changes to a tree, synchronized up and down, must give what `rsync -a` gives. `SEED=N` runs one seed.
+//! Random changes to a tree, synchronized up and down, must give what `rsync -a` gives. `SEED=N SEEDS=1` runs one seed.
 //!
 //! Paths, types, contents, modes and the times of files are compared, and whether the command succeeded. The times of folders
 //! and links are tested in `trees.rs`: rsync leaves them to the clock where it could not finish a folder.
@@ -11,7 +11,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
-use kepler_tests::cluster::{binary, full_or};
+use kepler_sim::seeds;
+use kepler_tests::cluster::binary;
 use kepler_tests::command::text;
 use kepler_tests::programs::demand;
 
@@ -49,14 +50,9 @@ type Tree = BTreeMap<PathBuf, (u32, i64, Vec<u8>)>;
 async fn sync_up_and_down_gives_what_rsync_gives() -> Result<()> {
     demand("rsync")?;
     let desk = Desk::new(&[]).await?;
-    let seeds = match std::env::var("SEED") {
-        Ok(seed) => vec![seed.parse()?],
-        Err(_) => (0..full_or(80, 4)).collect(),
-    };
-    for seed in &seeds {
-        compare(&desk, *seed).with_context(|| format!("seed {seed}"))?;
+    for seed in seeds(80, 4) {
+        compare(&desk, seed).with_context(|| format!("seed {seed}"))?;
     }
-    println!("sync: {} seeds of {ROUNDS} rounds equal to rsync, in both directions", seeds.len());
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_testkit::chance::PERCENT;
-use kepler_testkit::effort::{find_seed, seeds};
+use kepler_testkit::effort::{find_seed, seeds, with_seeds};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::key_records::SecondFactorUse;
 use kepler_types::level;
@@ -192,7 +192,7 @@ fn a_blank_node_takes_over_the_id_of_a_dead_one_but_not_of_a_live_one() {
 /// The node keeps its disk and its database. Only its identity key has changed.
 #[test]
 fn who_lost_its_identity_key_alone_is_soon_back() {
-    for (seed, members) in seeds(10, 4).zip([4, 1].into_iter().cycle()) {
+    for (members, seed) in with_seeds([4, 1], seeds(5, 2)) {
         let (mut world, last) = (cluster(seed, members), members - 1);
         world.crash(last);
         world.nodes[last].key = [99; 32];
@@ -229,7 +229,7 @@ fn a_lost_database_gets_a_new_id_and_is_ready_only_when_it_has_seen_the_floor() 
 /// With an even number of copies too, progress does not wait until a lost member is given up.
 #[test]
 fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
-    for (seed, factor) in seeds(12, 4).zip([2, 3, 4].into_iter().cycle()) {
+    for (factor, seed) in with_seeds([2, 3, 4], seeds(4, 1)) {
         let mut world = World::of(seed, 5);
         world.forget_after = 60 * MINUTE;
         world.nodes.iter_mut().for_each(|node| node.replication_factor = factor);
@@ -251,7 +251,7 @@ fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
 /// The two may have acknowledged a write that only they had. It is lost with them, so waiting would not help.
 #[test]
 fn two_that_lost_their_databases_together_are_soon_back() {
-    for (seed, factor) in seeds(20, 4).zip([2, 3].into_iter().cycle()) {
+    for (factor, seed) in with_seeds([2, 3], seeds(10, 2)) {
         let mut world = World::of(seed, 5);
         world.forget_after = 60 * MINUTE;
         world.nodes.iter_mut().for_each(|node| node.replication_factor = factor);

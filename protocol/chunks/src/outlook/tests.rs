@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use kepler_testkit::effort::{full_or, seeds};
+use kepler_testkit::effort::{full_or, seeds, with_seeds};
 use kepler_testkit::samples::{GB, grown_roster};
 use kepler_types::wire::Load;
 
@@ -73,10 +73,10 @@ fn unequal_disks_fill_to_their_reported_space() {
 
 #[test]
 fn disks_that_differ_a_thousandfold_fill_to_nine_tenths() {
-    for seed in seeds(20, 5) {
+    let goals = [Goal::copies(1), Goal::copies(2), Goal::copies(3), TWO_PLUS_ONE];
+    for (goal, seed) in with_seeds(goals, seeds(5, 1)) {
         let mut random = fastrand::Rng::with_seed(seed);
         let sizes: Vec<u64> = (0..random.usize(3..10)).map(|_| 1_000_f64.powf(random.f64()) as u64).collect();
-        let goal = [Goal::copies(1), Goal::copies(2), Goal::copies(3), TWO_PLUS_ONE][seed as usize % 4];
         let part = filled(&goal.outcome(&grown_roster(&sizes)));
         assert!(part > 0.9, "{sizes:?} with {goal:?}: {part}");
     }

@@ -61,32 +61,13 @@ pub enum Violation {
     SharingChanged,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Scenario {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scenario {
     /// The role passes to another client only when all agree.
     OneWriter,
     ManyWriters,
     RestoredStore,
     RestoredClients,
-}
-
-impl Scenario {
-    const fn of(seed: u64) -> Self {
-        [Self::OneWriter, Self::ManyWriters, Self::RestoredStore, Self::RestoredClients][seed as usize % 4]
-    }
-}
-
-impl Violation {
-    /// Whether this seed's scenario is one that looks for it.
-    pub fn is_likely_in(self, seed: u64) -> bool {
-        match self {
-            Self::Conflict | Self::Resurrected => Scenario::of(seed) == Scenario::OneWriter,
-            Self::RemovedByRestore => {
-                matches!(Scenario::of(seed), Scenario::RestoredStore | Scenario::RestoredClients)
-            }
-            _ => true,
-        }
-    }
 }
 
 struct World {
@@ -101,11 +82,11 @@ struct World {
     has_expired: bool,
 }
 
-pub fn run(seed: u64) -> Result<(), Violation> {
+pub fn run(scenario: Scenario, seed: u64) -> Result<(), Violation> {
     let mut world = World {
         rng: Rng::with_seed(seed),
         now: Duration::ZERO,
-        scenario: Scenario::of(seed),
+        scenario,
         store: Store::default(),
         backup: Store::default(),
         clients: Default::default(),

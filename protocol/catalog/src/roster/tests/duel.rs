@@ -89,15 +89,17 @@ fn agreed(decided: &[Change]) -> bool {
 
 #[test]
 fn whatever_is_decided_is_decided_once_in_thousands_of_schedules() {
+    let seeds = seeds(1_200, 400);
+    let schedules = 5 * seeds.clone().count();
     let mut decisions = 0;
-    let seeds = seeds(6_000, 2_000);
-    for seed in seeds.clone() {
-        let members = 1 + seed as usize % 5;
-        let decided = schedule(seed, members, true);
-        assert!(agreed(&decided), "seed {seed}: {decided:?}");
-        decisions += usize::from(!decided.is_empty());
+    for members in 1..=5 {
+        for seed in seeds.clone() {
+            let decided = schedule(seed, members, true);
+            assert!(agreed(&decided), "seed {seed}, {members} members: {decided:?}");
+            decisions += usize::from(!decided.is_empty());
+        }
     }
-    assert!(decisions > seeds.count() / 2, "only {decisions} schedules decided anything");
+    assert!(decisions > schedules / 2, "only {decisions} schedules decided anything");
 }
 
 #[test]

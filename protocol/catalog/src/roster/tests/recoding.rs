@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kepler_testkit::effort::seeds;
+use kepler_testkit::effort::{seeds, with_seeds};
 use kepler_types::identity::ClusterId;
 use kepler_types::level;
 use kepler_types::shard::{Redundancy, Scheme};
@@ -87,12 +87,12 @@ fn a_cluster_that_was_ever_coded_admits_no_older_program() {
 
 #[test]
 fn an_older_newcomer_and_a_scheme_never_meet_in_one_roster() {
-    for seed in seeds(20, 5) {
+    for (head_start, seed) in with_seeds([0, 2, 4, 8, 16, 38], seeds(4, 1)) {
         let mut world = cluster(seed, 3);
         let older = world.add(Bootstrap::Join);
         world.nodes[older].level = level::CODING - 1;
         world.start(older);
-        (0..seed * 2).for_each(|_| world.turn());
+        (0..head_start).for_each(|_| world.turn());
         let _either_may_win = recode(&mut world, 1, CODED);
         world.run(RECODE_TRIES / 4);
         let roster = world.council(0).roster().unwrap();
