@@ -2,7 +2,7 @@
 # Each release searches new seeds, and says how to repeat them. A stub stands in for make.
 . "$(dirname "$0")/../../harness/shell/base.sh"
 cd "$work"
-cat >make <<'END'
+cat >./make <<'END'
 #!/bin/sh
 echo "make got FULL=$FULL SEED=$SEED"
 END
