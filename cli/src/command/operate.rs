@@ -54,13 +54,14 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
 
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
+    let rejoining = if lost { awaiting_readmission(client, nodes).await? } else { Vec::new() };
     let request = async |node: Vec<NodeId>| client.call(ForgetNode { node, lost }).send().await;
     let together = match request(nodes.to_vec()).await {
         // An earlier release takes one member at a time.
         Err(error) if !lost && nodes.len() > 1 && error.status() == Some(400) => None,
         accepted => Some(accepted?),
     };
-    for node in nodes {
+    for node in nodes.iter().filter(|node| !rejoining.contains(node)) {
         warn_of_secrets(output, *node);
     }
     if let Some(answer) = together.as_ref().and_then(|accepted| accepted.nodes.first())
@@ -72,7 +73,11 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         )));
     }
     if lost && let Some(accepted) = &together {
-        return report(output, accepted, "the remaining members now form the cluster");
+        let mut what = "the remaining members now form the cluster".to_owned();
+        for node in rejoining {
+            what += &format!("; {node} rejoins by itself");
+        }
+        return report(output, accepted, &what);
     }
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
@@ -82,6 +87,13 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         }
     }
     Ok(())
+}
+
+/// Those of `nodes` that run and wait to be admitted, as after a restore. Forgetting them is the way to take them back.
+async fn awaiting_readmission(client: &Client, nodes: &[NodeId]) -> Result<Vec<NodeId>> {
+    let cluster = client.call(GetCluster).send().await?;
+    let joining = cluster.members.iter().filter(|member| member.status == Status::Joining);
+    Ok(joining.map(|member| member.id).filter(|id| nodes.contains(id)).collect())
 }
 
 fn warn_of_secrets(output: &Output, node: NodeId) {
