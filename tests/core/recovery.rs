@@ -3,6 +3,7 @@
 mod damaged;
 mod export;
 mod rejoining;
+mod restores;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

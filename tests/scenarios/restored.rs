@@ -112,7 +112,7 @@ async fn chunks_that_are_newer_than_the_last_database_stay_until_they_are_releas
     }
     cluster.nodes.iter_mut().try_for_each(Node::start)?;
     forget_b_and_c(&cluster).await?;
-    until_all_say(&cluster, "3.0 MiB in 3 ", "kepler cluster release").await?;
+    until_all_say(&cluster, "3.0 MiB in 3 ", "are kept").await?;
 
     cluster.nodes[2].kill();
     let refused = kepler(&cluster.nodes[0], &["cluster", "release", "--force"]).await?;
@@ -151,7 +151,7 @@ async fn shards_that_no_file_names_stay_until_their_plan_is_released() -> Result
     }
     cluster.nodes.iter_mut().try_for_each(Node::start)?;
     forget_b_and_c(&cluster).await?;
-    until_all_say(&cluster, "1.5 MiB in 3 ", "kepler cluster release").await?;
+    until_all_say(&cluster, "1.5 MiB in 3 ", "are kept").await?;
     let shards = |cid: &str| cluster.copies().keys().filter(|name| name.starts_with(cid)).count();
 
     for (query, status) in [("", 400), ("?plan=0000000000000000", 409)] {
@@ -177,5 +177,16 @@ async fn a_lone_node_on_an_old_database_keeps_its_newer_chunks() -> Result<()> {
     put(&cluster.nodes[0], "photo", 2).await?;
     replace_database(&mut cluster.nodes[0], Some(&copy))?;
     cluster.nodes[0].start()?;
-    until_all_say(&cluster, "1.0 MiB in 1 ", "kepler cluster release").await
+    until_all_say(&cluster, "1.0 MiB in 1 ", "are kept").await?;
+    until_all_say(&cluster, "node-a was restored", "RECOVERY.md").await?;
+
+    eventually("the chunk is released", async || {
+        release(&cluster.nodes[0], "--force").await.is_ok_and(|release| release.released)
+    })
+    .await?;
+    eventually("the warning ends", async || {
+        let health = cluster.nodes[0].json::<Health>("/v1/health").await;
+        health.is_ok_and(|health| health.reasons.iter().all(|reason| !reason.contains("was restored")))
+    })
+    .await
 }

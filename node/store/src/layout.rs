@@ -66,6 +66,11 @@ impl Layout {
         self.root.join("kepler.db.damaged")
     }
 
+    /// The database from before a newer copy was merged into it.
+    pub(crate) fn older_database(&self, mark: u64) -> PathBuf {
+        self.root.join(format!("kepler.db.older-{mark}"))
+    }
+
     /// Deleted to give the database room when the disk is full.
     pub(crate) fn ballast(&self) -> PathBuf {
         self.root.join("ballast")

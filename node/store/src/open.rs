@@ -2,7 +2,8 @@
 //!
 //! One process at a time holds the lock. Temporary files are swept. A database that is missing, is
 //! not a database, fails its check or was found damaged by the last process is set aside, never deleted,
-//! and made anew: from what the old one still gives (`rescue`), the files in `chunks/`, and the peers.
+//! and made anew: from what the old one still gives (`rescue`), the files in `chunks/`, and the peers. One that is older
+//! than its copies on the chunk disks takes them in.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};
@@ -34,6 +35,7 @@ use crate::disks::space::{Space, ballast, measure};
 use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
+use crate::recovery::copies::merge::merge_newer_copies;
 use crate::recovery::upkeep::{index_packs, index_unknown_disks};
 use crate::recovery::{check, rescue};
 use crate::writer::{IDLE_TICK, Parts, Writer};
@@ -246,6 +248,7 @@ fn take_over(
     noted: LockFileNote,
     damage: Option<String>,
 ) -> Result<OpenDatabase, OpenError> {
+    let is_damaged = damage.is_some();
     let (mut connection, found) = database(layout, damage)?;
     let mut transaction = connection.transaction()?;
     let mut fresh = found != DatabaseCondition::Whole;
@@ -263,6 +266,7 @@ fn take_over(
     let clock = Clock::start(Duration::from_millis(u64::try_from(before).unwrap_or(0)));
     let last: i64 = meta(&transaction, "epoch")?.unwrap_or(0);
     let epoch = noted.epoch.max(u64::try_from(last).unwrap_or(0)) + 1;
+    let last_write = restored::last_write(&config.chunk_dirs);
     // Only now that the directory is known to be this node's may disks be marked with its name.
     watch.open(&config.chunk_dirs)?;
     if found != DatabaseCondition::Whole {
@@ -277,7 +281,8 @@ fn take_over(
     if fresh && !awaits_chunks {
         find_home(layout, &transaction).map_err(DiskError::when("write", &layout.cluster()))?;
     }
-    let is_older = restored::examine(&transaction, noted, if unclean { IDLE_TICK } else { Duration::ZERO })?;
+    let unnoted = if unclean { IDLE_TICK } else { Duration::ZERO };
+    let is_older = restored::examine(&transaction, noted, unnoted, last_write)?;
     // An old copy lacks the rows of later chunks, even if it was closed cleanly.
     let unclean = unclean || is_older && found == DatabaseCondition::Whole;
     let unfinished = finish_deletions(&transaction, blobs)?;
@@ -289,6 +294,10 @@ fn take_over(
     set_meta(&transaction, "clean", 0)?;
     transaction.commit()?;
     rescue::number(layout)?;
+    // A repaired database lacks writes too, but the other members bring those back.
+    if found == DatabaseCondition::Whole && !is_damaged {
+        merge_newer_copies(&mut connection, blobs)?;
+    }
     Ok(OpenDatabase { connection, clock, fresh, anew: found != DatabaseCondition::Whole, epoch, unclean })
 }
 

@@ -10,6 +10,7 @@ mod derived;
 mod disks;
 mod full;
 mod listing;
+mod merging;
 mod offline;
 mod opening;
 mod owed;

@@ -33,6 +33,7 @@
 //! | [`seen`], [`storage`] | the set of seen dots; the interface to the database |
 //! | [`roster`] | the list of voting members, and the consensus that changes it |
 //! | `merge` | merging a version from any source, and the invariant of survivors |
+//! | [`database_copy`] | merging a later copy of this node's database into a restored one |
 //! | [`relocation`] | moving a file to another name |
 //! | [`deferred`] | versions whose references this node must add to its own chunks |
 //! | `tombstones` | superseded tombstones, kept until every member has seen them |
@@ -53,6 +54,7 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 pub mod command;
+pub mod database_copy;
 pub mod deferred;
 pub mod history;
 pub mod hold;

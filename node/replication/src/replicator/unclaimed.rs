@@ -23,9 +23,15 @@ const ASKED_AT_ONCE: usize = 16;
 /// Opens a hold if files may have been lost. Nothing may be collected under this status before it has succeeded.
 pub(super) async fn act_on_evidence(handles: &Handles, status: &RosterStatus) -> Result<()> {
     let (unclaimed, Some(roster)) = (handles.store.unclaimed(), status.roster()) else { return Ok(()) };
-    match unclaimed.evidence().judge(roster, &handles.me, status.standing().is_ok()) {
+    let evidence = unclaimed.evidence();
+    match evidence.judge(roster, &handles.me, status.standing().is_ok()) {
         Verdict::Wait => return Ok(()),
-        Verdict::Hold => open_hold(handles).await.map(drop)?,
+        Verdict::Hold => {
+            let hold = open_hold(handles).await?;
+            if evidence.is_restored_in(roster, &handles.me) {
+                unclaimed.note_restore(hold).await?;
+            }
+        }
         Verdict::Dismiss => {}
     }
     unclaimed.settle(roster.losses()).await
@@ -61,10 +67,11 @@ pub(super) async fn hold_orphans(handles: &Handles, is_home: bool) -> Result<()>
         None if orphans == Orphans::Newer || !is_home => Some(open_hold(handles).await?),
         None => hold_of_members(handles).await?,
     };
-    match hold {
-        Some(hold) => Ok(unclaimed.hold(hold).await?),
-        None => Ok(()),
+    let Some(hold) = hold else { return Ok(()) };
+    if orphans == Orphans::Newer {
+        unclaimed.note_restore(hold).await?;
     }
+    Ok(unclaimed.hold(hold).await?)
 }
 
 /// A hold of any other member. Fails if none reports one and some are silent.

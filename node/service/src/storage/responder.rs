@@ -14,7 +14,7 @@ use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
-use kepler_chunks::health::NodeReport;
+use kepler_chunks::health::{NodeCondition, NodeReport};
 use kepler_media::{Sandbox, UnsupportedKinds};
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
@@ -189,6 +189,9 @@ impl Responder {
             warn!(%error, "health lacks the chunks that no file names");
             Some(api::Unclaimed { counting: true, ..api::Unclaimed::default() })
         });
+        if let Err(error) = self.add_restore(&health, &mut condition).await {
+            warn!(%error, "health lacks whether the database was restored");
+        }
         health.standing = self.roster_status.borrow().report(&self.me);
         health.host = Some(self.own_host().await);
         health.slow_commit_ms =
@@ -200,6 +203,20 @@ impl Responder {
         health.tasks = self.tasks.statuses();
         health.failing_alerts = self.failing_alerts.lock().clone();
         Some(NodeReport { health, condition })
+    }
+
+    /// Adds what is known of a restore of this node's database.
+    async fn add_restore(
+        &self,
+        health: &api::NodeHealth,
+        condition: &mut NodeCondition,
+    ) -> Result<(), DatabaseError> {
+        if let Some(unclaimed) = &health.unclaimed {
+            condition.restore = self.store.unclaimed().restore(unclaimed).await?;
+        }
+        let newer_copy = self.store.disks().newer_database_copy().await?;
+        condition.newer_database_copy = newer_copy.map(|path| path.display().to_string());
+        Ok(())
     }
 
     /// What this node stores in each form. The asker may be waiting for copies to be coded, so that begins now.

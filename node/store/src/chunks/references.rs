@@ -247,7 +247,7 @@ impl References {
                     return Ok(());
                 }
                 if before.is_some() {
-                    set_recovered(db, "", "~", true)?;
+                    doubt_all(db)?;
                     restored::forget_gaps(db)?;
                     store.doubts.fetch_add(1, Ordering::Relaxed);
                 }
@@ -372,6 +372,11 @@ impl References {
             }
         }
     }
+}
+
+/// Notes that any chunk may have lost references.
+pub(crate) fn doubt_all(db: &Connection) -> rusqlite::Result<()> {
+    set_recovered(db, "", "~", true)
 }
 
 /// Puts the chunks with ids after `after` and up to `last` into doubt, or out of it.

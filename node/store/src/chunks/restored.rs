@@ -3,21 +3,26 @@
 //! - The lock file repeats the epoch and the catalog's mark. A database that is behind them was put back from a copy.
 //! - The database records the periods in which it was not in use. If the whole data directory was put back, the chunks on
 //!   the other disks have times from such a period.
+//! - A chunk disk has a newer copy of the database, which `recovery::copies::merge` finds.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::time::Duration;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 
 use kepler_base::clock::{to_millis, wall_millis};
+use kepler_catalog::database_copy::CopyRelation;
 use kepler_catalog::roster::council::stored_mark;
-use kepler_chunks::unclaimed::RestoredDatabase;
+use kepler_chunks::unclaimed::{RestoreReport, RestoredDatabase};
 use kepler_types::identity::DatabaseId;
+use kepler_types::time::UnixMillis;
 use rusqlite::Connection;
 
 use crate::catalog::{CatalogMemory, SqlStorage};
 use crate::database::columns::{decode, encode, meta, one, set_meta};
 use crate::error::DatabaseError;
+use crate::layout::Layout;
 
 /// Where the mark begins in the lock file. Earlier releases read only the bytes before it.
 pub(crate) const MARK_OFFSET: u64 = 64;
@@ -27,6 +32,9 @@ pub(crate) const REFERENCES_OF: &str = "references_of";
 
 /// Exists from the start on an old database until that was acted on; holds what [`REFERENCES_OF`] was then.
 const RESTORED: &str = "restored";
+
+/// Exists beside [`RESTORED`] if a newer copy was merged; holds the time of that copy.
+const MERGED_UNTIL: &str = "merged_until";
 
 /// The wall clock when running time was last saved.
 const IN_USE_AT: &str = "in_use_at";
@@ -67,13 +75,15 @@ pub(crate) fn note_use(db: &Connection) -> rusqlite::Result<()> {
 }
 
 /// Records the evidence at a start, before the new epoch is written. `unnoted`: for how long the last process may have run
-/// after [`note_use`]. Returns whether the database is older than the data directory.
+/// after [`note_use`]. `last_write`: see [`last_write`]. Returns whether the database is older than the data directory.
 pub(crate) fn examine(
     db: &Connection,
     noted: LockFileNote,
     unnoted: Duration,
+    last_write: Option<i64>,
 ) -> Result<bool, DatabaseError> {
-    let now = wall_millis();
+    // A machine without a battery takes its time from the restored image.
+    let now = wall_millis().max(last_write.map_or(0, |at| at.saturating_add(1)));
     let stopped = meta::<i64>(db, IN_USE_AT)?.map(|at| at.saturating_add(to_millis(unnoted + LATE_WRITES)));
     if let Some(stopped) = stopped.filter(|stopped| *stopped < now) {
         let mut gaps = gaps(db)?;
@@ -95,9 +105,47 @@ pub(crate) fn examine(
         (Some(epoch), None) => epoch.unsigned_abs() < noted.epoch,
     };
     if is_older {
-        set_meta(db, RESTORED, meta::<Vec<u8>>(db, REFERENCES_OF)?.unwrap_or_default())?;
+        note_restored(db)?;
     }
     Ok(is_older)
+}
+
+/// When a chunk was last written to any of these disks, which all do through a temporary file in `chunks/`. Ask before this
+/// process writes there.
+pub(crate) fn last_write(chunk_dirs: &[PathBuf]) -> Option<i64> {
+    let modified = |root: &PathBuf| {
+        let time = fs::metadata(Layout { root: root.clone() }.chunks()).ok()?.modified().ok()?;
+        Some(to_millis(time.duration_since(UNIX_EPOCH).ok()?))
+    };
+    chunk_dirs.iter().filter_map(modified).max()
+}
+
+/// Records that the database is an old one.
+pub(crate) fn note_restored(db: &Connection) -> Result<(), DatabaseError> {
+    Ok(set_meta(db, RESTORED, meta::<Vec<u8>>(db, REFERENCES_OF)?.unwrap_or_default())?)
+}
+
+/// Records that a newer copy was merged. A later one has brought its roster, which may bind another database id.
+pub(crate) fn note_merge(
+    db: &Connection,
+    copy: &Connection,
+    relation: CopyRelation,
+) -> Result<(), DatabaseError> {
+    if relation == CopyRelation::Later
+        && let Some(database) = meta::<Vec<u8>>(copy, REFERENCES_OF)?
+    {
+        set_meta(db, REFERENCES_OF, database)?;
+    }
+    note_restored(db)?;
+    if let Some(made_at) = meta::<i64>(copy, IN_USE_AT)?.max(meta(db, MERGED_UNTIL)?) {
+        set_meta(db, MERGED_UNTIL, made_at)?;
+    }
+    Ok(())
+}
+
+/// The report of a restore that is being acted on.
+pub(crate) fn report(db: &Connection) -> Result<RestoreReport, DatabaseError> {
+    Ok(RestoreReport { merged_until: meta::<i64>(db, MERGED_UNTIL)?.map(|at| UnixMillis(at.unsigned_abs())) })
 }
 
 /// Merges the two successive periods with the least time in use between them. The latest period is the first.
@@ -117,7 +165,7 @@ pub(crate) fn pending(db: &Connection) -> Result<Option<RestoredDatabase>, Datab
 
 /// That evidence was acted on.
 pub(crate) fn forget_pending(db: &Connection) -> Result<(), DatabaseError> {
-    Ok(db.execute("DELETE FROM meta WHERE key = ?1", [RESTORED]).map(drop)?)
+    Ok(db.execute("DELETE FROM meta WHERE key IN (?1, ?2)", [RESTORED, MERGED_UNTIL]).map(drop)?)
 }
 
 /// The periods in which the database was not in use, as milliseconds of the wall clock.

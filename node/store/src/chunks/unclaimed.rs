@@ -9,7 +9,7 @@ use std::{fs, io};
 use kepler_api as api;
 use kepler_base::clock::to_millis;
 use kepler_catalog::hold;
-use kepler_chunks::unclaimed::{Evidence, HOLD_OPEN_FOR};
+use kepler_chunks::unclaimed::{Evidence, HOLD_OPEN_FOR, RestoreReport};
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
@@ -29,6 +29,9 @@ use crate::threads::blocking;
 
 /// This node's hold that still takes chunks, and until which running time it does.
 const OPEN: &str = "open_hold";
+
+/// The hold that keeps chunks because the database was restored, with the report of that.
+const RESTORE: &str = "restore_hold";
 
 /// What is known of the unnamed chunks that are in doubt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +111,24 @@ impl UnclaimedChunks {
         let references = self.references.clone();
         self.change(|unnamed| !unnamed.is_in_doubt, move |db, chunk| references.doubt(db, chunk)).await?;
         Ok(hold)
+    }
+
+    /// Records that `hold` keeps the chunks of files that a restore has left without names.
+    pub async fn note_restore(&self, hold: Dot) -> Result<(), DatabaseError> {
+        let note = move |db: &Connection| {
+            let mut report = restored::report(db)?;
+            if let Some((_, earlier)) = restore(db)?.filter(|(noted, _)| *noted == hold) {
+                report.merged_until = report.merged_until.max(earlier.merged_until);
+            }
+            Ok(set_meta(db, RESTORE, encode(&(hold, report)))?)
+        };
+        self.db.execute(note).await
+    }
+
+    /// That restore, for as long as its hold is among those of the [report](Self::report).
+    pub async fn restore(&self, report: &api::Unclaimed) -> Result<Option<RestoreReport>, DatabaseError> {
+        let noted = self.db.query(restore).await?;
+        Ok(noted.filter(|(hold, _)| report.holds.contains(hold)).map(|(_, restore)| restore))
     }
 
     /// Looks at the unnamed chunks that are in doubt.
@@ -226,6 +247,10 @@ fn open(db: &Connection) -> Result<Option<(Dot, i64)>, DatabaseError> {
         Some((hold, _)) if is_released(db, &hold)? => Ok(None),
         open => Ok(open),
     }
+}
+
+fn restore(db: &Connection) -> Result<Option<(Dot, RestoreReport)>, DatabaseError> {
+    one(db, "SELECT value FROM meta WHERE key = ?1", [RESTORE], |row| decode(row, 0))
 }
 
 fn is_released(db: &Connection, hold: &Dot) -> Result<bool, DatabaseError> {

@@ -3,10 +3,12 @@
 //! `watch` examines the folders and sets what is known of each.
 
 use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::{Adopted, DiskId, DiskState};
+use kepler_catalog::seen::Seen;
 use kepler_chunks::disks::Volume;
 use kepler_chunks::disks::inventory::Role;
 use kepler_chunks::disks::outage::Outage;
@@ -178,8 +180,18 @@ pub(crate) struct State {
     pub outage: Outage,
     /// Why it did not get its copy of the database.
     pub copy_failure: Option<Failure>,
+    /// As of the last scan.
+    pub newer_copy: Option<Arc<NewerCopy>>,
     /// Its folder `adopted/`, as of the last scan.
     pub adoption: Option<Adoption>,
+}
+
+/// A copy of the database with writes that the one in use lacks.
+#[derive(Debug)]
+pub(crate) struct NewerCopy {
+    pub path: PathBuf,
+    /// All the writes that it knows.
+    pub writes: Seen,
 }
 
 /// Background work on a disk that has failed.
@@ -235,6 +247,7 @@ impl Disk {
             pass: DrainPass::default(),
             outage: Outage::default(),
             copy_failure: None,
+            newer_copy: None,
             adoption: None,
         };
         Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })

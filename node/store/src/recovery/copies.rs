@@ -3,8 +3,9 @@
 //! When each disk got its copy, and of what, is recorded in the database: deciding that nothing is due touches no chunk disk.
 //! An earlier copy is deleted only after a durable new one has every write that it had. So the copy of a lost database
 //! outlasts the fresh or restored one that took its place, and the copies of other nodes are never deleted. Of the others,
-//! [`kepler_chunks::disks::copies`] decides which stay.
+//! [`kepler_chunks::disks::copies`] decides which stay. A restored database takes the newer ones in (`merge`).
 
+pub(crate) mod merge;
 pub(crate) mod mirrors;
 mod snapshot;
 
@@ -12,6 +13,7 @@ use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -19,6 +21,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use bytesize::ByteSize;
 use kepler_api::DiskId;
 use kepler_base::clock::wall_millis;
+use kepler_catalog::database_copy;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::disks::copies::{SupersededCopy, renewal_age, retained};
 use kepler_types::time::UnixMillis;
@@ -27,8 +30,8 @@ use tracing::{info, warn};
 
 use self::mirrors::Mirrors;
 use self::snapshot::Snapshot;
-use crate::catalog;
-use crate::database::columns::{all, dot_at, encode, meta, saturate, set_meta, unsigned_at};
+use crate::catalog::{CatalogMemory, SqlStorage};
+use crate::database::columns::{encode, meta, saturate, set_meta, unsigned_at};
 use crate::disks::gate::Turn;
 use crate::disks::set::{Disk, Failure};
 use crate::disks::space::measure::volume;
@@ -78,6 +81,25 @@ impl Disks {
             };
             disk.update(|state| state.copy_failure = failure);
         }
+        Ok(())
+    }
+
+    /// The path of a copy with writes that the database lacks: its disk came after the start, or its merge has failed.
+    pub async fn newer_database_copy(&self) -> Result<Option<PathBuf>, DatabaseError> {
+        let states = self.blobs.disks().others().into_iter().map(|disk| disk.state());
+        let found: Vec<_> = states.filter_map(|state| state.newer_copy).collect();
+        if found.is_empty() {
+            return Ok(None);
+        }
+        // The other members may have brought those writes since.
+        let writes = self.db.query(known_writes).await?;
+        Ok(found.iter().find(|copy| !writes.is_superset(&copy.writes)).map(|copy| copy.path.clone()))
+    }
+
+    /// Looks for such a copy on a disk. Blocks.
+    pub(super) fn look_for_newer_copy(&self, disk: &Disk) -> Result<(), DatabaseError> {
+        let newest = self.db.read_now(|db| Ok(merge::newer_copies(db, disk).pop()))?;
+        disk.update(|state| state.newer_copy = newest.map(Arc::new));
         Ok(())
     }
 
@@ -227,12 +249,9 @@ impl DueCopy {
 
 /// The writes that a database has seen, and its own that are not published yet.
 fn known_writes(db: &Connection) -> Result<Seen, DatabaseError> {
-    let mut writes = catalog::seen(db)?;
-    let sql = "SELECT owner_node, generation, sequence FROM files WHERE published = 0";
-    for dot in all(db, sql, [], |row| dot_at(row, 0))? {
-        writes.insert(dot);
-    }
-    Ok(writes)
+    let mut memory = CatalogMemory::default();
+    let storage = SqlStorage::new(db, &mut memory);
+    database_copy::known_writes(&storage).map_err(|error| storage.cause(error))
 }
 
 fn names(db: &Connection) -> rusqlite::Result<u64> {

@@ -282,7 +282,7 @@ pub(crate) fn around_damage<const N: usize>(
     }
 }
 
-fn copy(old: &Connection, new: &Connection, table: &str) -> Result<(), DatabaseError> {
+pub(super) fn copy(old: &Connection, new: &Connection, table: &str) -> Result<(), DatabaseError> {
     let mut statement = old.prepare(&format!("SELECT * FROM {table}"))?;
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {

@@ -363,7 +363,7 @@ fn drop_rows(db: &Connection, disk: DiskId) -> Result<usize, DatabaseError> {
 }
 
 /// Drops the row of a chunk whose disk or pack is lost.
-fn drop_row(db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
+pub(super) fn drop_row(db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
     forget_lost(db, id)?;
     ["surplus", "unreferenced"].iter().try_for_each(|table| forget_chunk(db, table, id))?;
     Ok(())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::*;
 use crate::recovery::offline::{Entry, OfflineDatabase, database_copies};
 
-fn open_with_disk(dir: &Path, min_free: u64) -> Store {
+pub(super) fn open_with_disk(dir: &Path, min_free: u64) -> Store {
     fs::create_dir_all(dir.join("disk")).unwrap();
     Store::open(Config { chunk_dirs: vec![dir.join("disk")], min_free, ..config(dir) }).unwrap().0
 }
@@ -28,14 +28,14 @@ pub(super) async fn learn(store: &Store, name: &str, sequence: u64) {
 }
 
 /// The copies after a renewal.
-async fn renew(store: &Store, dir: &Path, every: Duration) -> Vec<PathBuf> {
+pub(super) async fn renew(store: &Store, dir: &Path, every: Duration) -> Vec<PathBuf> {
     // A copy is named by the millisecond.
     tokio::time::sleep(Duration::from_millis(2)).await;
     store.disks().renew_database_copies(every).await.unwrap();
     database_copies(&Layout { root: dir.join("disk") }).unwrap()
 }
 
-fn names_in(copy: &Path) -> Vec<String> {
+pub(super) fn names_in(copy: &Path) -> Vec<String> {
     let mut names = Vec::new();
     let damage = OfflineDatabase::open(copy).unwrap().visit(|entry| {
         if let Entry::Survivor(version) = entry {

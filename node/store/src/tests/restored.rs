@@ -150,7 +150,7 @@ async fn periods_out_of_use_are_merged_instead_of_forgotten() {
     let start_often = move |db: &Connection| {
         for hours in (1..=MAX_GAPS as i64 + 4).rev() {
             set_meta(db, "in_use_at", now - hours * 3_600_000)?;
-            examine(db, LockFileNote { epoch: 0, mark: None }, Duration::ZERO)?;
+            examine(db, LockFileNote { epoch: 0, mark: None }, Duration::ZERO, None)?;
         }
         gaps(db)
     };

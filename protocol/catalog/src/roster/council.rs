@@ -125,6 +125,16 @@ pub fn stored_cluster(storage: &dyn Storage) -> Result<Option<ClusterId>> {
     Ok(load::<DecidedRoster>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
 }
 
+/// The number of the roster in `storage`; 0 if there is none.
+pub fn stored_roster_number(storage: &dyn Storage) -> Result<u64> {
+    Ok(load::<DecidedRoster>(storage, DECIDED)?.map_or(0, |decided| decided.roster.number))
+}
+
+/// The [database id](Council::database) in `storage`.
+pub fn stored_database(storage: &dyn Storage) -> Result<Option<DatabaseId>> {
+    load(storage, DATABASE)
+}
+
 /// The [mark](Council::mark) in `storage`.
 pub fn stored_mark(storage: &dyn Storage) -> Result<u64> {
     Ok(load(storage, MARK)?.unwrap_or(0))

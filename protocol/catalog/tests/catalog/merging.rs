@@ -1,14 +1,18 @@
-//! Merging and exchange of random histories.
+//! Merging and exchange of random histories, and merging copies of a database.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kepler_catalog::database_copy::{self, CopyRelation};
 use kepler_catalog::internals::{self, Census, Knowledge, LearnOutcome};
+use kepler_catalog::roster::council::{self, Bootstrap, Council, stored_mark};
 use kepler_catalog::storage::Storage;
 use kepler_testkit::effort::seeds;
 use kepler_testkit::memory::MemoryStorage;
+use kepler_testkit::samples::founder;
+use kepler_types::identity::ClusterId;
 use kepler_types::name::Name;
-use kepler_types::time::UnixMillis;
+use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::version::{Context, Dot, Origin, Version};
 
 use super::net::{Net, content};
@@ -167,4 +171,80 @@ fn an_exchange_of_many_pages_converges() {
     };
     assert!(live(0) == live(1), "they differ in {:?}", live(0).symmetric_difference(&live(1)).count());
     assert!(live(1).len() > 1000);
+}
+
+/// The database of the founder of `cluster`.
+fn founded(cluster: u8) -> MemoryStorage {
+    let mut storage = MemoryStorage::new();
+    let founding = Bootstrap::Found { cluster: ClusterId([cluster; 16]), history: None };
+    Council::open(council::Config { founding, ..founder().council }, &mut storage, Instant::ZERO).unwrap();
+    storage
+}
+
+/// `storage` after it has merged these versions with history on, and committed.
+fn after(storage: &MemoryStorage, versions: &[Version]) -> MemoryStorage {
+    let mut storage = storage.clone();
+    let mut knowledge = Knowledge::open(&storage).unwrap();
+    knowledge.keep_history(&mut storage).unwrap();
+    for version in versions {
+        knowledge.learn(&mut storage, version).unwrap();
+    }
+    let mut council = Council::open(founder().council, &mut storage, Instant::ZERO).unwrap();
+    council.note_commit(&mut storage).unwrap();
+    storage
+}
+
+fn past(storage: &MemoryStorage) -> BTreeSet<Dot> {
+    storage.all_past().map(|past| past.dot()).collect()
+}
+
+#[test]
+fn a_restored_database_ends_as_its_later_copy_although_tombstones_and_history_are_gone() {
+    for seed in seeds(500, 50) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let versions = history(&mut rng, 25, 5);
+        let (before, since) = versions.split_at(rng.usize(..versions.len()));
+        let mut restored = after(&founded(1), before);
+        let mut copy = after(&restored, since);
+        for version in versions.iter().filter(|_| rng.bool()) {
+            copy.remove_stub(&version.dot).unwrap();
+            copy.remove_past(&version.dot).unwrap();
+            if version.is_tombstone() {
+                copy.remove_survivor(&version.dot).unwrap();
+            }
+        }
+        assert_eq!(database_copy::merge(&copy, &mut restored).unwrap(), CopyRelation::Later, "seed {seed}");
+        assert_eq!((held(&restored), past(&restored)), (held(&copy), past(&copy)), "seed {seed}");
+        assert_eq!(stored_mark(&restored).unwrap(), stored_mark(&copy).unwrap(), "seed {seed}");
+        assert_eq!(CopyRelation::of(&copy, &restored).unwrap(), CopyRelation::Covered, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_restored_database_that_was_used_keeps_its_writes_and_votes_beside_those_of_a_copy() {
+    for seed in seeds(500, 50) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut versions = history(&mut rng, 25, 5);
+        rng.shuffle(&mut versions);
+        let image = after(&founded(1), &versions[..10]);
+        let copy = after(&after(&image, &versions[10..18]), &[]);
+        let mut restored = after(&image, &versions[18..]);
+        let mark = stored_mark(&restored).unwrap();
+        assert_eq!(
+            database_copy::merge(&copy, &mut restored).unwrap(),
+            CopyRelation::Diverged,
+            "seed {seed}"
+        );
+        assert_eq!(held(&restored), survivors_of(&versions), "seed {seed}");
+        assert_eq!(past(&restored), past(&after(&image, &versions)), "seed {seed}");
+        assert_eq!(stored_mark(&restored).unwrap(), mark, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_copy_of_another_cluster_is_not_merged() {
+    let versions = history(&mut fastrand::Rng::with_seed(1), 5, 5);
+    let mut ours = founded(1);
+    let relation = database_copy::merge(&after(&founded(2), &versions), &mut ours).unwrap();
+    assert_eq!((relation, held(&ours).len()), (CopyRelation::Unrelated, 0));
 }

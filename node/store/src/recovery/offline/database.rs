@@ -176,6 +176,17 @@ impl OfflineDatabase {
         all(&self.db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 0)?, self.bytes_of(row))))
     }
 
+    /// The next `limit` pieces that it has in rows. A database copy has all others in sealed packs.
+    pub(crate) fn unsealed_pieces_after(
+        &self,
+        after: Option<ChunkId>,
+        limit: usize,
+    ) -> Result<Vec<(ChunkId, Vec<u8>)>, DatabaseError> {
+        let sql = "SELECT id, bytes FROM chunks CROSS JOIN packed_chunks ON number = packed WHERE id > ?1 ORDER BY id LIMIT ?2";
+        let after = after.map_or_else(String::new, |id| id.to_string());
+        all(&self.db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 0)?, row.get(1)?)))
+    }
+
     /// The names of the sealed packs that it needs.
     pub(crate) fn sealed_packs(&self) -> Result<Vec<ChunkId>, DatabaseError> {
         if !self.db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'sealed_packs'")?.exists([])? {

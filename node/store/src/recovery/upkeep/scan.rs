@@ -75,6 +75,7 @@ fn unlistable(disk: &Disk, error: &anyhow::Error) {
 impl Disks {
     /// Scans a disk, and returns how many chunks it gave back to the node. Blocks.
     pub(super) fn scan(&self, disk: &Disk) -> Result<u64, OpenError> {
+        self.look_for_newer_copy(disk)?;
         let mut strays = Vec::new();
         let mut adopted = 0;
         let scanned = self.blobs.scan(disk.id, |id, _| {
