@@ -59,7 +59,10 @@ impl Attempt {
     fn on_running_nodes(cluster: &Cluster<'_>, durability: Durability) -> Vec<Self> {
         let Some(present) = cluster.redundancy() else { return vec![Self::Copies] };
         let mut all = vec![Self::Copies];
-        all.extend(Scheme::ALL.map(Self::Stripe));
+        // After the redundancy was raised, the stripes of the earlier scheme are too weak for `all`.
+        let tolerates = cluster.roster.map_or(0, Roster::tolerates);
+        let is_enough = |scheme: &Scheme| durability != Durability::All || scheme.parity() >= tolerates;
+        all.extend(Scheme::ALL.into_iter().filter(is_enough).map(Self::Stripe));
         // `all` asks for every shard.
         all.extend(Scheme::ALL.map(Self::Remains).into_iter().filter(|_| durability != Durability::All));
         let first = present.scheme().filter(|_| durability != Durability::Fast);
@@ -207,6 +210,16 @@ mod tests {
         let cluster = members.seen_by(node(0));
         assert_eq!(REMAINS.targets(&cluster, chunk(), Durability::Quorum), [0, 1, 2, 3].map(node));
         assert!(!Attempt::all(&cluster, Durability::All).contains(&REMAINS));
+    }
+
+    #[test]
+    fn a_stripe_of_a_weaker_scheme_is_not_enough_for_all() {
+        let members = Members::new(&[Alive; 6], Some(Redundancy::Coded(Scheme::FourPlusTwo)));
+        let tries = |scheme, durability| {
+            Attempt::all(&members.seen_by(node(0)), durability).contains(&Attempt::Stripe(scheme))
+        };
+        assert!(tries(Scheme::FourPlusTwo, Durability::All) && tries(SCHEME, Durability::Quorum));
+        assert!(!tries(SCHEME, Durability::All));
     }
 
     #[test]

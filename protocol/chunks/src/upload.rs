@@ -3,11 +3,13 @@
 //! A write begins when the catalog gives it a dot. These steps follow, in order:
 //!
 //! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
+//!    If the roster has changed meanwhile, all are placed again ([`Progress::check_roster`]).
 //! 2. Hints for the owners that lack a replica are queued on disk, so that they survive a crash.
 //! 3. The catalog publishes the version, which makes the file visible. From here on the catalog owns the dot. If it
 //!    refuses, it *closes* the dot: it records that no version will ever have it.
 //!    The exception is [`Refusal::Unknown`], after which the version may still appear.
-//! 4. [`Progress::rest`] returns the follow-up work for the catalog's answer.
+//! 4. If the roster has changed during step 3, the chunks are placed again before the client is answered.
+//! 5. [`Progress::rest`] returns the follow-up work for the catalog's answer.
 //!
 //! A write that fails before step 3 closes its dot itself, and drops its hints.
 
@@ -17,8 +19,12 @@ use kepler_api::{Durability, Queued, Replicas};
 use kepler_catalog::command::{Outcome, Refusal};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
+use kepler_types::planted::Bug;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::version::Dot;
+
+/// How often a write places its chunks again, before it gives up on a roster that keeps changing.
+const MAX_REPEATS: u32 = 16;
 
 /// A hint: a replica that an owner has yet to receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,10 +48,27 @@ pub enum Rest {
     Forget,
 }
 
+/// Whether the chunks of a write have the durability of the current roster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RosterCheck {
+    /// They were all placed under it.
+    Current,
+    /// It may need more copies, or have other owners. Place every chunk again, and then check once more.
+    PlaceAgain,
+    /// It has changed too often, and the write fails.
+    Unsettled,
+}
+
 /// The replicas and hints of a write so far.
 #[derive(Clone, Debug)]
 pub struct Progress {
     dot: Dot,
+    /// The number of the roster from before the first of the counted chunks was placed.
+    roster: Option<u64>,
+    /// How often the count has begun anew.
+    repeats: u32,
+    /// Whether any chunk was owed, also in an earlier count.
+    has_hints: bool,
     /// The minimum number of replicas over all chunks.
     least: usize,
     /// The weakest scheme that a chunk was coded with.
@@ -59,10 +82,13 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts to track the write with this dot.
-    pub fn new(dot: Dot) -> Self {
+    /// Starts to track the write with this dot, under the roster with this number.
+    pub fn new(dot: Dot, roster: Option<u64>) -> Self {
         Self {
             dot,
+            roster,
+            repeats: 0,
+            has_hints: false,
             least: usize::MAX,
             scheme: None,
             nodes: BTreeSet::new(),
@@ -71,9 +97,32 @@ impl Progress {
         }
     }
 
+    /// Checks the placed chunks against the number of the current roster. If they are to be placed again, the count begins
+    /// anew. The earlier hints stay.
+    ///
+    /// Repair cannot be left to do that. The receipt would promise copies that do not exist yet, and a new owner searches
+    /// only published versions for the chunks that it lacks.
+    pub fn check_roster(&mut self, roster: Option<u64>) -> RosterCheck {
+        if roster == self.roster || Bug::PublishesUnderOldRoster.is_planted() {
+            return RosterCheck::Current;
+        }
+        if self.repeats == MAX_REPEATS {
+            return RosterCheck::Unsettled;
+        }
+        let owed = self.take_owed();
+        *self = Self {
+            repeats: self.repeats + 1,
+            has_hints: self.has_hints,
+            owed,
+            ..Self::new(self.dot, roster)
+        };
+        RosterCheck::PlaceAgain
+    }
+
     /// Records a chunk that has reached the requested durability level as copies.
     pub fn placed(&mut self, chunk: ChunkId, acked: &[NodeId], owed: &[NodeId]) {
         self.count(acked);
+        self.has_hints |= !owed.is_empty();
         for target in owed {
             *self.queued.entry(*target).or_default() += 1;
             self.owed.push(OwedCopy { chunk, target: *target, dot: self.dot });
@@ -106,12 +155,10 @@ impl Progress {
     /// What is left to do once the catalog answered.
     pub fn rest(&self, durability: Durability, outcome: &Outcome) -> Rest {
         match outcome {
-            Outcome::Published { .. } if self.queued.is_empty() && durability == Durability::Fast => {
-                Rest::Settle
-            }
+            Outcome::Published { .. } if !self.has_hints && durability == Durability::Fast => Rest::Settle,
             // The version may still appear, so its hints are kept.
             Outcome::Published { .. } | Outcome::Refused(Refusal::Unknown { .. }) => Rest::Nothing,
-            _ if self.queued.is_empty() => Rest::Nothing,
+            _ if !self.has_hints => Rest::Nothing,
             _ => Rest::Forget,
         }
     }
@@ -146,7 +193,7 @@ mod tests {
 
     #[test]
     fn what_is_owed_is_handed_over_once_and_stays_on_the_receipt() {
-        let (chunk, mut progress) = (ChunkId::of(Codec::Raw, b"x"), Progress::new(dot()));
+        let (chunk, mut progress) = (ChunkId::of(Codec::Raw, b"x"), Progress::new(dot(), Some(1)));
         progress.placed(chunk, &nodes(&["a", "b"]), &nodes(&["c"]));
         progress.placed(chunk, &nodes(&["a", "b", "c"]), &[]);
         assert_eq!(progress.unqueued(), 1);
@@ -158,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_receipt_tells_the_least_copies_and_all_that_is_owed() {
-        let (chunk, mut progress) = (ChunkId::of(Codec::Raw, b"x"), Progress::new(dot()));
+        let (chunk, mut progress) = (ChunkId::of(Codec::Raw, b"x"), Progress::new(dot(), Some(1)));
         progress.placed(chunk, &nodes(&["a", "b", "c"]), &[]);
         progress.placed(chunk, &nodes(&["a", "d"]), &nodes(&["b", "c"]));
         progress.placed(chunk, &nodes(&["a", "b", "d"]), &nodes(&["c"]));
@@ -167,6 +214,30 @@ mod tests {
         assert_eq!(replicas.nodes, nodes(&["a", "b", "c", "d"]));
         let queued: Vec<_> = replicas.queued.iter().map(|q| (q.node.to_string(), q.chunks)).collect();
         assert_eq!(queued, [("b".to_owned(), 1), ("c".to_owned(), 2)]);
+    }
+
+    #[test]
+    fn under_another_roster_only_the_chunks_that_are_placed_again_count() {
+        let chunk = ChunkId::of(Codec::Raw, b"x");
+        let mut progress = Progress::new(dot(), Some(1));
+        progress.placed(chunk, &nodes(&["a"]), &nodes(&["b"]));
+        assert_eq!(progress.check_roster(Some(1)), RosterCheck::Current);
+        assert_eq!(progress.check_roster(Some(2)), RosterCheck::PlaceAgain);
+        progress.placed(chunk, &nodes(&["a", "b", "c"]), &[]);
+        assert_eq!(progress.check_roster(Some(2)), RosterCheck::Current);
+        assert_eq!(progress.take_owed().len(), 1);
+        assert_eq!(progress.rest(Durability::Quorum, &Outcome::Refused(Refusal::NotBegun)), Rest::Forget);
+        let replicas = progress.into_replicas(&nodes(&["a", "b", "c"]), 3);
+        assert_eq!((replicas.acked, replicas.queued.len()), (3, 0));
+    }
+
+    #[test]
+    fn a_write_gives_up_on_a_roster_that_keeps_changing() {
+        let mut progress = Progress::new(dot(), Some(0));
+        for roster in 1..=u64::from(MAX_REPEATS) {
+            assert_eq!(progress.check_roster(Some(roster)), RosterCheck::PlaceAgain);
+        }
+        assert_eq!(progress.check_roster(Some(99)), RosterCheck::Unsettled);
     }
 
     #[test]
@@ -186,7 +257,7 @@ mod tests {
         let published = Outcome::Published { version, acked: nodes(&["a"]), wanted: 1 };
         let unknown = Outcome::Refused(Refusal::Unknown { dot: dot(), answered: 1, needed: 2 });
         let refused = Outcome::Refused(Refusal::NoQuorum { answered: 1, needed: 2 });
-        let (none, mut some) = (Progress::new(dot()), Progress::new(dot()));
+        let (none, mut some) = (Progress::new(dot(), Some(1)), Progress::new(dot(), Some(1)));
         some.placed(ChunkId::of(Codec::Raw, b"x"), &nodes(&["a"]), &nodes(&["b"]));
         some.take_owed();
         for (outcome, without, with) in [

@@ -48,6 +48,8 @@ pub enum Bug {
     AckOneShort,
     /// Ignores the progress of transfers, so that a slow link fails a write.
     FixedDeadline,
+    /// A write keeps the copies that were enough under an earlier roster.
+    PublishesUnderOldRoster,
     // In the council.
     /// A restarted node does not wait for any answer before it takes its database for the latest.
     ReadyWithoutNonces,

@@ -1,10 +1,12 @@
 //! The machine with all files goes off while two newcomers are being filled.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
-use kepler_protocol::api::{FilesState, SummaryReport};
-use kepler_tests::cluster::{Cluster, Node};
+use kepler_protocol::api::{FilesState, Receipt, SummaryReport};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
 use kepler_tests::command::{run, until_it_says};
-use kepler_tests::files::{file_size, read_all, write};
+use kepler_tests::files::{MIB, file_size, read_all, write};
 use kepler_tests::settings::with;
 use kepler_tests::waits::eventually;
 
@@ -53,5 +55,31 @@ async fn newcomers_count_only_once_they_are_filled() -> Result<()> {
     cluster.nodes[0].kill();
     until_it_says(&cluster.nodes[1], 0, "cluster forget node-a", "is being removed").await?;
     read_all(&cluster, &files).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_during_which_two_machines_join_survives_the_first_machine() -> Result<()> {
+    let mut cluster = Cluster::start_with(1, &with(&[])).await?;
+    // Only the write itself may bring the chunks to the newcomers.
+    run(&cluster.nodes[0], 0, "repair --pause").await?;
+    let film = random_bytes(1, 4 * MIB);
+    let (sender, pieces) = futures::channel::mpsc::unbounded::<std::io::Result<bytes::Bytes>>();
+    sender.unbounded_send(Ok(film.slice(..3 * MIB)))?;
+    let request = cluster.nodes[0].client().put(cluster.nodes[0].file_url("film"));
+    let upload = tokio::spawn(
+        request.timeout(Duration::from_secs(300)).body(reqwest::Body::wrap_stream(pieces)).send(),
+    );
+    eventually("the first chunks are stored", async || cluster.copies().len() == 3).await?;
+    cluster.add()?;
+    cluster.add()?;
+    cluster.settle().await?;
+
+    sender.unbounded_send(Ok(film.slice(3 * MIB..)))?;
+    drop(sender);
+    let receipt: Receipt = upload.await??.error_for_status()?.json().await?;
+    ensure!(receipt.replicas.acked >= 2 && receipt.replicas.wanted == 3, "{receipt:?}");
+    cluster.nodes[0].kill();
+    ensure!(cluster.nodes[1].get("film").await? == film);
     Ok(())
 }

@@ -31,6 +31,8 @@ pub(super) struct Upload {
     pub(super) is_copy: bool,
     /// Whether it has counted the copy of an absent owner.
     pub(super) is_deferred: bool,
+    /// Whether its chunks are placed again, under another roster.
+    pub(super) is_repeat: bool,
 }
 
 pub(super) enum Issued {
@@ -138,6 +140,31 @@ impl Node {
         self.command(room, clocks.now, command, issued)
     }
 
+    /// Does the follow-up work of a write that was handed to the catalog, and answers its client.
+    pub(super) fn end_write(
+        &mut self,
+        room: &mut Room,
+        clocks: Clocks,
+        Upload { operation, dot, durability, .. }: Upload,
+        progress: &Progress,
+        outcome: Outcome,
+    ) -> Result<(), StorageError> {
+        match progress.rest(durability, &outcome) {
+            Rest::Nothing => {}
+            Rest::Settle => {
+                self.command(room, clocks.now, Command::Settle { dot }, Issued::Settle { dot })?
+            }
+            Rest::Forget => room.queue.forget(&dot),
+        }
+        let answer = match outcome {
+            Outcome::Published { version, .. } => Answer::Written(version),
+            Outcome::Refused(refusal) => Answer::Refused(refusal),
+            other => unreachable!("{other:?} answers no request to publish"),
+        };
+        self.outputs.push_back(Output::Answer { operation, answer: answer.into() });
+        Ok(())
+    }
+
     pub(super) fn completed(
         &mut self,
         room: &mut Room,
@@ -146,29 +173,26 @@ impl Node {
         outcome: Outcome,
     ) -> Result<(), StorageError> {
         let Some(issued) = self.commands.issued.remove(&id) else { return Ok(()) };
-        if let Issued::Publish { upload: Upload { dot, durability, .. }, progress } = &issued {
-            match progress.rest(*durability, &outcome) {
-                Rest::Nothing => {}
-                Rest::Settle => {
-                    self.command(
-                        room,
-                        clocks.now,
-                        Command::Settle { dot: *dot },
-                        Issued::Settle { dot: *dot },
-                    )?;
-                }
-                Rest::Forget => room.queue.forget(dot),
-            }
-        }
         let (operation, answer) = match (issued, outcome) {
             (Issued::Begin { operation, value, durability, hit }, Outcome::Begun { dot }) => {
-                let upload = Upload { operation, dot, value, durability, is_copy: hit, is_deferred: false };
+                let upload = Upload {
+                    operation,
+                    dot,
+                    value,
+                    durability,
+                    is_copy: hit,
+                    is_deferred: false,
+                    is_repeat: false,
+                };
                 if hit {
                     self.copy(room, clocks.now, upload);
                 } else {
                     self.upload(room, clocks.now, upload);
                 }
                 return Ok(());
+            }
+            (Issued::Publish { upload, progress }, outcome) => {
+                return self.after_publish(room, clocks, upload, *progress, outcome);
             }
             (Issued::Abort { operation }, _) => (operation, Answer::NoOwners),
             (Issued::Refuse { operation, dot }, _) => {
@@ -195,12 +219,7 @@ impl Node {
                     (operation, Answer::Listed { head, local, was_caught_up })
                 }
             }
-            (
-                Issued::Publish { upload: Upload { operation, .. }, .. }
-                | Issued::Last { operation }
-                | Issued::Begin { operation, .. },
-                outcome,
-            ) => match outcome {
+            (Issued::Last { operation } | Issued::Begin { operation, .. }, outcome) => match outcome {
                 Outcome::Published { version, .. } => (operation, Answer::Written(version)),
                 Outcome::Read { survivors, consistency } => {
                     let local = consistency == Consistency::Local;

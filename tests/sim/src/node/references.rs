@@ -128,7 +128,10 @@ impl Node {
                 attempt.judge(cluster, chunk, upload.durability, &answers)
             }) {
                 None => self.start_attempt(room, clocks.now, round),
-                Some(placed) if placed.counts_on_absent_holder() && !is_published(room, upload.value) => {
+                Some(placed)
+                    if placed.counts_on_absent_holder()
+                        && (upload.is_repeat || !is_published(room, upload.value)) =>
+                {
                     self.place(room, clocks.now, upload, round.progress, chunk);
                 }
                 Some(placed) => self.after_chunk(room, clocks, upload, round.progress, &placed)?,

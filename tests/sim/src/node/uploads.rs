@@ -1,15 +1,15 @@
 //! Writes of clients until their version is handed to the catalog; what follows is in `commands`.
 //!
 //! A write's first chunk, which it may share with others, is durable before its second is placed, and both
-//! are before the version is published.
+//! are before the version is published. Both are placed again if the roster has changed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use kepler_api::Durability;
-use kepler_catalog::command::Command;
+use kepler_catalog::command::{Command, Outcome, Refusal};
 use kepler_catalog::storage::StorageError;
-use kepler_chunks::upload::Progress;
+use kepler_chunks::upload::{Progress, RosterCheck};
 use kepler_chunks::write::{Answer, ChunkWrite, PLACEMENT_DEADLINE, PlacedChunk, Request, Step, Terms};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -22,7 +22,7 @@ use super::message::{Question, Reply};
 use super::requests::Sent;
 use super::room::{CHUNK_BYTES, Room};
 use crate::client::shared_of;
-use crate::process::Clocks;
+use crate::process::{Clocks, Process as _};
 use crate::rng;
 
 /// Between the chunks of a slow upload.
@@ -73,6 +73,8 @@ pub(super) struct Uploads {
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
+    /// The catalog's answers to the writes that are placed again after it has published them.
+    published: BTreeMap<Dot, Outcome>,
 }
 
 impl Uploads {
@@ -85,14 +87,21 @@ impl Uploads {
     /// The versions whose uploads are not over.
     pub(super) fn dots(&self) -> Vec<Dot> {
         let slow = self.slow.iter().map(|(_, upload, _)| upload.dot);
-        self.placements.values().map(|placing| placing.upload.dot).chain(slow).collect()
+        let all = self.placements.values().map(|placing| placing.upload.dot).chain(slow);
+        all.filter(|dot| !self.published.contains_key(dot)).collect()
     }
 }
 
 impl Node {
     /// A client's write has its dot: its chunks are placed, the shared one first.
     pub(super) fn upload(&mut self, room: &mut Room, now: Instant, upload: Upload) {
-        self.refer_or_place(room, now, upload, Progress::new(upload.dot), shared_of(&upload.value));
+        self.refer_or_place(
+            room,
+            now,
+            upload,
+            Progress::new(upload.dot, self.roster()),
+            shared_of(&upload.value),
+        );
     }
 
     pub(super) fn place(
@@ -145,7 +154,7 @@ impl Node {
         let any = !self.uploads.ended.is_empty();
         for (Placing { upload, progress, is_hit, .. }, placed) in std::mem::take(&mut self.uploads.ended) {
             let Some(placed) = placed else {
-                self.abort(room, clocks.now, upload)?;
+                self.give_up(room, clocks, upload, &progress)?;
                 continue;
             };
             if placed.scheme.is_some() {
@@ -174,8 +183,8 @@ impl Node {
         if self.is_refused_after(&upload, placed.id) {
             self.abort(room, clocks.now, upload)?;
         } else if placed.id == upload.value {
-            self.publish(room, clocks, upload, progress)?;
-        } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
+            self.secure(room, clocks, upload, progress)?;
+        } else if self.setup.slow_uploads && !upload.is_repeat && upload.value.digest()[1] < 32 {
             self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));
         } else {
             self.refer_or_place(room, clocks.now, upload, progress, upload.value);
@@ -198,7 +207,24 @@ impl Node {
         self.command(room, now, Command::Abort { dot }, issued)
     }
 
-    fn publish(
+    /// The catalog has answered a request to publish.
+    pub(super) fn after_publish(
+        &mut self,
+        room: &mut Room,
+        clocks: Clocks,
+        upload: Upload,
+        progress: Progress,
+        outcome: Outcome,
+    ) -> Result<(), StorageError> {
+        if !matches!(outcome, Outcome::Published { .. }) {
+            return self.end_write(room, clocks, upload, &progress, outcome);
+        }
+        self.uploads.published.insert(upload.dot, outcome);
+        self.secure(room, clocks, upload, progress)
+    }
+
+    /// Places the chunks again if the roster has changed. Otherwise publishes the version, or answers if that is done.
+    fn secure(
         &mut self,
         room: &mut Room,
         clocks: Clocks,
@@ -209,6 +235,43 @@ impl Node {
         if self.setup.queue || upload.durability == Durability::Fast {
             self.owe(room, clocks.now, owed);
         }
+        match progress.check_roster(self.roster()) {
+            RosterCheck::PlaceAgain => {
+                let upload = Upload { is_copy: true, is_repeat: true, ..upload };
+                self.refer_or_place(room, clocks.now, upload, progress, shared_of(&upload.value));
+                Ok(())
+            }
+            RosterCheck::Unsettled => self.give_up(room, clocks, upload, &progress),
+            RosterCheck::Current => match self.uploads.published.remove(&upload.dot) {
+                Some(outcome) => self.end_write(room, clocks, upload, &progress, outcome),
+                None => self.publish(room, clocks, upload, progress),
+            },
+        }
+    }
+
+    /// Ends a write whose chunks could not be placed.
+    fn give_up(
+        &mut self,
+        room: &mut Room,
+        clocks: Clocks,
+        upload: Upload,
+        progress: &Progress,
+    ) -> Result<(), StorageError> {
+        let dot = upload.dot;
+        if self.uploads.published.remove(&dot).is_some() {
+            let unknown = Outcome::Refused(Refusal::Unknown { dot, answered: 0, needed: 1 });
+            return self.end_write(room, clocks, upload, progress, unknown);
+        }
+        self.abort(room, clocks.now, upload)
+    }
+
+    fn publish(
+        &mut self,
+        room: &mut Room,
+        clocks: Clocks,
+        upload: Upload,
+        progress: Progress,
+    ) -> Result<(), StorageError> {
         let content = Content {
             root: upload.value,
             size: 1,

@@ -180,8 +180,9 @@ impl<P: Process> Run<P> {
             Durability::All => replicas,
         };
         let mut needed = majority_of(replicas);
-        // Chunks are placed for the N of the time, versions voted over the roster of the end.
-        let placed_for = self.began_with.remove(&operation).unwrap_or(usize::MAX).min(process.copies());
+        // Chunks have the copies of the roster that the node held when it decided to answer.
+        let fewest = self.began_with.remove(&operation).unwrap_or(usize::MAX).min(process.copies());
+        let placed_for = if self.rosters.is_held_since(place, decided) { fewest } else { process.copies() };
         let needed_chunks = self.weakest(majority_of(placed_for.max(1)));
         // What was durable and is lost since the operation began had been durable all the same, and so
         // had what a node that leaves has given away since.

@@ -2,6 +2,8 @@
 //!
 //! A version is published only after every chunk and manifest node has its acknowledgements, so a reader never sees a file
 //! whose chunks are missing. Memory is bounded by the chunks in flight.
+//!
+//! If the roster changes meanwhile, the write copies its own content: the new owners get references, and the chunks that they lack.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use kepler_api::Durability;
 use kepler_catalog::command::{Command, Outcome, Precondition};
-use kepler_chunks::upload::{Progress, Rest};
+use kepler_chunks::upload::{Progress, Rest, RosterCheck};
 use kepler_replication::Handles;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, PlacedChunk, Source};
@@ -23,7 +25,7 @@ use kepler_types::manifest::{Builder, Finished, Node};
 use kepler_types::name::Name;
 use kepler_types::sliced::SlicedChunk;
 use kepler_types::time::Instant;
-use kepler_types::version::{Content, Dot, Moved};
+use kepler_types::version::{Content, Dot, Moved, Version};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
@@ -94,6 +96,16 @@ impl Backend {
         self.handles.roster_status.borrow().roster().map_or(1, |roster| roster.copies())
     }
 
+    fn roster_number(&self) -> Option<u64> {
+        self.handles.roster_status.borrow().roster().map(|roster| roster.number)
+    }
+
+    /// The error of a write whose version may surface, although it is not known to be durable.
+    fn unknown_outcome(&self, version: Dot, durability: Durability) -> WriteError {
+        let (replicas, majority) = self.replicas();
+        WriteError::Unknown { version, answered: 0, needed: durability.needs(replicas, majority) }
+    }
+
     /// Waits for a step of the write that `began` then, but refuses the write if the disk stalls within [`ANSWER_WITHIN`] of
     /// that. The client can then try another node at little cost; an older upload has more to lose, and waits for the disk.
     async fn unless_stalled<T, E: Into<WriteError>>(
@@ -156,7 +168,7 @@ impl OpenWrite {
                 name: name.clone(),
                 dot: OpenDot { backend: backend.clone(), dot, is_open: true },
                 durability,
-                progress: Progress::new(dot),
+                progress: Progress::new(dot, backend.roster_number()),
                 is_deferred: false,
                 began,
                 due,
@@ -177,14 +189,15 @@ impl OpenWrite {
         admitted: &mut QuotaReservation,
     ) -> Result<StoredContent, WriteError> {
         let backend = self.backend.clone();
-        backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, admitted))).await
+        backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, Some(admitted)))).await
     }
 
+    /// `admitted` is `None` for content that the quotas have counted already.
     async fn store_pieces(
         &mut self,
         pieces: Pieces,
         description: Description,
-        admitted: &mut QuotaReservation,
+        mut admitted: Option<&mut QuotaReservation>,
     ) -> Result<StoredContent, WriteError> {
         let source = pieces.whole_source();
         let mut leaves = pin!(pieces.leaves());
@@ -197,13 +210,13 @@ impl OpenWrite {
         loop {
             tokio::select! {
                 next = leaves.next(), if !ended && in_flight.len() < depth => {
-                    let leaf = match next.transpose()? {
-                        Some(Next::New(leaf)) => {
-                            admitted.add(leaf.len()).await?;
-                            Some(leaf)
-                        }
+                    let next = next.transpose()?;
+                    if let (Some(next), Some(admitted)) = (&next, &mut admitted) {
+                        admitted.add(next.size()).await?;
+                    }
+                    let leaf = match next {
+                        Some(Next::New(leaf)) => Some(leaf),
                         Some(Next::Stored(leaf)) => {
-                            admitted.add(leaf.size).await?;
                             kept.push(leaf);
                             if kept.len() < MOST_REFERRED {
                                 continue;
@@ -329,58 +342,78 @@ impl OpenWrite {
         Ok(())
     }
 
-    /// Queues the remaining owed copies and publishes the version, or aborts the write if storing failed. For `source_file`,
-    /// see [`Command::Publish`].
+    /// Gives the stored `content` the durability of the current roster, and queues the remaining owed copies.
+    async fn secure(&mut self, content: &Content) -> Result<(), WriteError> {
+        loop {
+            self.queue_owed().await?;
+            match self.progress.check_roster(self.backend.roster_number()) {
+                RosterCheck::Current => return Ok(()),
+                RosterCheck::Unsettled => {
+                    return Err(WriteError::NotReady("the members keep changing".to_owned()));
+                }
+                RosterCheck::PlaceAgain => {}
+            }
+            self.due = Some(self.backend.answer_due());
+            let pieces = Pieces::of_content(&self.backend.originals, content.clone())?;
+            Box::pin(self.store_pieces(pieces, Description::default(), None)).await?;
+        }
+    }
+
+    /// Publishes the version, or aborts the write if storing failed. For `source_file`, see [`Command::Publish`].
     pub async fn finish(
         mut self,
         stored: Result<StoredContent, WriteError>,
         source_file: Option<Box<Dot>>,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let queued = match stored {
+        let backend = self.backend.clone();
+        let secured = match stored {
             Ok(stored) => {
-                let backend = self.backend.clone();
-                backend.unless_stalled(self.began, pin!(self.queue_owed())).await.map(|()| stored)
+                let secured = backend.unless_stalled(self.began, pin!(self.secure(&stored.content))).await;
+                secured.map(|()| stored)
             }
             failed => failed,
         };
-        let StoredContent { content, links } = match queued {
+        let StoredContent { content, links } = match secured {
             Ok(stored) => stored,
             Err(error) => {
                 self.dot.abort().await;
                 return Err(error);
             }
         };
-        let within = self.time_left().max(PUBLISH_WITHIN);
-        let created_at = self.backend.clock.now();
-        let Self { backend, name, dot: open, durability, progress, is_deferred, .. } = self;
-        let dot = open.dot;
+        let dot = self.dot();
+        let durability = self.durability;
         let command = Command::Publish {
             dot,
             content: Some(content),
             source_file,
-            is_deferred,
-            created_at,
+            is_deferred: self.is_deferred,
+            created_at: backend.clock.now(),
             by,
-            within,
+            within: self.time_left().max(PUBLISH_WITHIN),
         };
         let outcome = match backend.catalog.command(command).await {
             Ok(outcome) => {
                 // The catalog owns the dot now, and closes it if it refuses.
-                open.hand_over();
+                self.dot.hand_over();
                 outcome
             }
             // The catalog took the command and then stopped, so the outcome is unknown.
             Err(CommandError::Lost) => {
-                open.hand_over();
-                let (replicas, majority) = backend.replicas();
-                let needed = durability.needs(replicas, majority);
-                return Err(WriteError::Unknown { version: dot, answered: 0, needed });
+                self.dot.hand_over();
+                return Err(backend.unknown_outcome(dot, durability));
             }
-            // The catalog never took the command; dropping `open` closes the dot.
+            // The catalog never took the command; dropping the write closes the dot.
             Err(error) => return Err(error.into()),
         };
-        match progress.rest(durability, &outcome) {
+        // The catalog may have adopted another roster before it stored the version.
+        if let Outcome::Published { version: Version { content: Some(content), .. }, .. } = &outcome
+            && let Err(error) = self.secure(content).await
+        {
+            warn!(version = %dot, %error, "could not place a published file on the new members");
+            return Err(backend.unknown_outcome(dot, durability));
+        }
+        match self.progress.rest(durability, &outcome) {
             Rest::Nothing => {}
             // The chunks of a `fast` version have all reached their owners.
             Rest::Settle => {
@@ -398,13 +431,10 @@ impl OpenWrite {
                 {
                     warn!(version = %dot, %error, "could not record a file's direct links");
                 }
-                Ok(Receipt::new(
-                    &version,
-                    durability,
-                    progress.into_replicas(&acked, wanted.min(backend.copies())),
-                ))
+                let replicas = self.progress.into_replicas(&acked, wanted.min(backend.copies()));
+                Ok(Receipt::new(&version, durability, replicas))
             }
-            other => Err(refused(other, &name)),
+            other => Err(refused(other, &self.name)),
         }
     }
 }
@@ -453,7 +483,7 @@ impl OpenDot {
     }
 
     /// Leaves the dot to the catalog.
-    fn hand_over(mut self) {
+    const fn hand_over(&mut self) {
         self.is_open = false;
     }
 

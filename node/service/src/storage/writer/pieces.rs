@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use kepler_types::chunk::{Chunk, Codec};
+use kepler_types::chunk::{Chunk, Codec, MAX_CHUNK_BYTES};
 use kepler_types::chunker::{Chunker, Leaf};
 use kepler_types::file_meta::pinned;
 use kepler_types::manifest::{LeafRead, Walk};
@@ -27,6 +27,15 @@ pub(super) enum Next {
     New(Leaf),
     /// A leaf that is already stored.
     Stored(StoredChunk),
+}
+
+impl Next {
+    pub fn size(&self) -> usize {
+        match self {
+            Self::New(leaf) => leaf.len(),
+            Self::Stored(leaf) => leaf.size,
+        }
+    }
 }
 
 enum ResolvedPiece {
@@ -98,13 +107,24 @@ impl Pieces {
             None => None,
         };
         let chunk_size = first.map_or(chunk_size, |leaf| leaf.size as usize);
-        Ok(Self {
+        Ok(Self::new(originals, rest, chunk_size))
+    }
+
+    /// Stored content as a whole, which need not have a version yet.
+    pub fn of_content(originals: &Arc<Originals>, content: Content) -> Result<Self, WriteError> {
+        let whole = Part::new(Original { content, version: None, file: None }, 0, None)?;
+        // No leaf of it is cut again.
+        Ok(Self::new(originals, vec![ResolvedPiece::Part(Box::new(whole))], MAX_CHUNK_BYTES))
+    }
+
+    fn new(originals: &Arc<Originals>, pieces: Vec<ResolvedPiece>, chunk_size: usize) -> Self {
+        Self {
             originals: originals.clone(),
             chunker: Some(Chunker::new(chunk_size)),
-            rest: rest.into(),
+            rest: pieces.into(),
             bytes: Bytes::new(),
             last_read: None,
-        })
+        }
     }
 
     fn sources(&self) -> impl Iterator<Item = &Original> {
