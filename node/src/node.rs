@@ -10,6 +10,7 @@ mod connect;
 mod contact_address;
 mod database_copies;
 mod disks;
+mod fitness;
 mod founding;
 mod inbound;
 mod link_metrics;
@@ -185,6 +186,7 @@ impl Node {
         }
         services.https.load().await;
         tasks.spawn_worker(services.https.clone().worker());
+        tasks.spawn_worker(fitness::FitnessCheck::new(&handles));
         tasks.spawn_worker(measure::Loads::new(&handles, cluster.clone()));
         tasks.spawn_worker(measure::Gauges::new(&handles, catalog.clone()));
         tasks.spawn_worker(AcceptedKeys::new(&config, &handles));

@@ -21,6 +21,7 @@ use kepler_members::local_names::Candidate;
 use kepler_members::swim;
 use kepler_members::swim::{Announcement, Counters, Exchange, InvalidMessage, Record, Swim};
 use kepler_members::wire::seal::{KeyRing, MAX_DATAGRAM};
+use kepler_types::fitness::Fitness;
 use kepler_types::identity::ClusterId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -166,6 +167,11 @@ impl Handle {
             driver.swim.name_candidates()
         })
         .await
+    }
+
+    /// Announces this node's verdict on itself.
+    pub async fn set_fitness(&self, fitness: Fitness) -> Result<(), GossipStoppedError> {
+        self.tell(move |driver| driver.swim.set_fitness(fitness)).await
     }
 
     /// Announces the members that relay for this node.

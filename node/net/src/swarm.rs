@@ -13,7 +13,7 @@
 //! | `join` | what a new machine presents instead of that proof: its invitation |
 //! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
 //! | `relays`, `punching`, `paths` | reaching members behind NATs, and reporting how each member is reached |
-//! | `codec`, `transfer`, `calls`, `line` | what is said on a stream, both sides |
+//! | `codec`, `transfer`, `calls`, `line`, `ping` | what is said on a stream, both sides |
 //! | `driver`, `handle` | the task that polls libp2p, and the way into it |
 //!
 //! Invariants:
@@ -39,6 +39,7 @@ mod link;
 mod links;
 mod mux;
 mod paths;
+mod ping;
 mod proof;
 mod punching;
 mod relays;
@@ -67,6 +68,7 @@ pub use limits::{Limits, Stats};
 pub use line::MAX_REFERENCES;
 pub use links::{Link, Links, Ticket};
 pub use paths::Paths;
+pub use ping::PingKind;
 use tokio::sync::oneshot;
 pub use transfer::{MAX_DOTS, MAX_IDS, MAX_PACK_BYTES, MAX_PACKED};
 

@@ -30,6 +30,7 @@ use kepler_catalog::roster::council::PendingRemovals;
 use kepler_chunks::health;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
+use kepler_types::fitness::Fitness;
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
@@ -62,6 +63,11 @@ pub struct Handles {
 }
 
 impl Handles {
+    /// What this node says of itself.
+    pub fn fitness(&self) -> Fitness {
+        self.view.borrow().fitness(&self.me)
+    }
+
     /// Whether gossip shows a majority of the roster.
     pub fn reaches_majority(&self) -> bool {
         let view = self.view.borrow().clone();

@@ -22,7 +22,7 @@ use kepler_store::{DatabaseError, DueRow, Store};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use tokio::sync::Notify;
-use tracing::{debug, info};
+use tracing::debug;
 
 use crate::Handles;
 use crate::catalog::CatalogHandle;
@@ -87,7 +87,6 @@ impl Sender {
         let mut lanes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut aims = Aims::default();
         let mut redirected_at: Option<Instant> = None;
-        let mut lagging = BTreeSet::new();
         let mut round_trip = Duration::ZERO;
         while !stop.is_cancelled() {
             let view = self.handles.view.borrow_and_update().clone();
@@ -133,7 +132,6 @@ impl Sender {
                 self.deliveries.report(read.context("read the replication queue"));
             }
             self.publications.report(self.settle(&aims).await);
-            self.report_lagging(&mut lagging).await;
             self.report_round_trip(&alive, &mut round_trip).await;
             // The back-off of a queued copy ends without a change to the database.
             let is_empty = self.handles.store.queue().is_empty().await.unwrap_or(false);
@@ -276,15 +274,6 @@ impl Sender {
         };
         async move {
             tasks.stop().run_until_cancelled(running).await;
-        }
-    }
-
-    /// Reports the members that are regularly late to the catalog, if they have changed.
-    async fn report_lagging(&self, reported: &mut BTreeSet<NodeId>) {
-        let lagging = self.handles.swarm.links().lagging();
-        if lagging != *reported && self.catalog.tell(Input::Lagging(lagging.clone())).await.is_ok() {
-            info!(?lagging, "the members that writes do not wait for have changed");
-            *reported = lagging;
         }
     }
 

@@ -59,13 +59,8 @@ impl Worker for Loads {
         let reachable = self.view.members().filter(|m| m.state.is_reachable() && m.id != *me).map(|m| m.id);
         let asked = following(reachable.collect(), self.last, LOADS_AT_ONCE);
         self.last = asked.last().copied().unwrap_or(self.last);
-        futures::future::join_all(asked.into_iter().map(|node| async move {
-            if cluster.refresh_load(node, LOAD_WITHIN).await {
-                // Measures the round trip.
-                swarm.ping(node, LOAD_WITHIN).await;
-            }
-        }))
-        .await;
+        futures::future::join_all(asked.into_iter().map(|node| cluster.refresh_load(node, LOAD_WITHIN)))
+            .await;
         cluster.keep_indispensable().await;
         // Health reports a member that does not answer.
         anyhow::ensure!(is_measured, "cannot read how much this node stores");
@@ -81,7 +76,7 @@ impl Worker for Loads {
     }
 }
 
-/// Whether a member has joined or returned. Its link is then measured without waiting for the next round.
+/// Whether a member has joined or returned. It is then asked without waiting for the next round.
 fn has_newcomer(before: &View, now: &View) -> bool {
     let was_on_ring = |id| before.member(id).is_some_and(|member| member.state.is_on_ring());
     now.members().any(|member| member.state.is_on_ring() && !was_on_ring(&member.id))

@@ -511,6 +511,7 @@ async fn peers_are_remembered() {
             metadata,
             stopped_at: None,
             name_offer: None,
+            fitness: Default::default(),
         };
         Record::sign(&key, statement)
     };

@@ -73,14 +73,14 @@ impl Catalog {
     }
 
     /// Delays the requests that a quorum does not need by [`HEDGE`]. It chooses randomly, preferring reachable
-    /// replicas.
+    /// and prompt replicas.
     fn delay_hedged_requests(&mut self, step: &Step<'_>, op: &mut Operation) {
         // While the roster changes each of its lists has a majority of its own.
         let [list] = op.homes.as_slice() else { return };
         let mine = list.nodes.contains(&self.config.node) && step.electorate.may_vote();
         let mut others: Vec<NodeId> = op.targets.keys().copied().collect();
         self.rng.shuffle(&mut others);
-        others.sort_by_key(|node| !self.is_reachable(node));
+        others.sort_by_key(|node| (!self.is_reachable(node), self.lagging.contains(node)));
         for node in others.iter().skip(list.majority - usize::from(mine)) {
             op.targets.entry(*node).or_default().not_before = Some(step.now + HEDGE);
         }

@@ -89,6 +89,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_types::fitness::Responsiveness;
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -160,8 +161,10 @@ pub struct Catalog {
     review: history::review::Reviewer,
     /// The members that gossip shows as reachable; `None` before the first view.
     reachable: Option<BTreeSet<NodeId>>,
-    /// Members that a write does not wait for once it has its majority.
+    /// Members that a request waits for only if it needs them.
     lagging: BTreeSet<NodeId>,
+    /// Those of them that answer no ping, so that a request which needs them fails at once.
+    unreached: BTreeSet<NodeId>,
     /// Whether this node may vote, as of the last [`Catalog::handle_roster`].
     standing: Result<(), String>,
     /// New writes are refused, because this node is leaving.
@@ -202,6 +205,7 @@ impl Catalog {
             review: history::review::Reviewer::open(step, &config)?,
             reachable: None,
             lagging: BTreeSet::new(),
+            unreached: BTreeSet::new(),
             standing: Ok(()),
             closed: false,
             transmits: VecDeque::new(),
@@ -318,9 +322,11 @@ impl Catalog {
         self.close_abandoned(step)
     }
 
-    /// These members are regularly late. They are still sent every version, and still count where they are needed.
-    pub fn handle_lagging(&mut self, members: BTreeSet<NodeId>) {
-        self.lagging = members;
+    /// These members are not prompt. They are still sent every version, and still count where they are needed.
+    pub fn handle_lagging(&mut self, members: &BTreeMap<NodeId, Responsiveness>) {
+        self.lagging = members.keys().copied().collect();
+        let unreached = members.iter().filter(|(_, it)| **it == Responsiveness::Unreached);
+        self.unreached = unreached.map(|(member, _)| *member).collect();
     }
 
     /// Handles a change of the roster, its floor or this node's standing. If the roster number changed, reservations

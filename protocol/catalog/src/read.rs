@@ -139,9 +139,11 @@ impl Catalog {
             return self.finish_reading(step, op);
         }
         // Fail fast if a quorum is out of reach. A read can fall back to local data, so failed requests are evidence
-        // enough. A write is refused early only if gossip also shows the member as gone, which a suspect never is. If
-        // either guess is wrong, the early refusal has changed nothing.
-        let failed = |node: &NodeId| op.targets.get(node).is_some_and(|t| t.failures >= HOPELESS);
+        // enough. A write is refused early only if gossip also shows the member as gone, which a suspect never is. Lost
+        // pings suffice for both. If a guess is wrong, the early refusal has changed nothing.
+        let unreached = |node: &NodeId| self.unreached.contains(node);
+        let failed =
+            |node: &NodeId| unreached(node) || op.targets.get(node).is_some_and(|t| t.failures >= HOPELESS);
         let silent = || op.targets.keys().filter(|node| !tally.has(node));
         match &op.goal {
             _ if op.homes.is_empty() => Ok(Progress::Waiting),
@@ -149,8 +151,9 @@ impl Catalog {
             // The upload still runs, and the name is read again at its end.
             Goal::Read { .. } | Goal::Upload => Ok(Progress::Waiting),
             Goal::Write { .. } | Goal::Delete { .. } => {
-                let gone =
-                    |node: &NodeId| failed(node) && self.reachable.is_some() && !self.is_reachable(node);
+                let gone = |node: &NodeId| {
+                    unreached(node) || failed(node) && self.reachable.is_some() && !self.is_reachable(node)
+                };
                 let mut hopes: BTreeSet<NodeId> = silent().filter(|node| !gone(node)).copied().collect();
                 // This node may be able to vote in a moment, even if it cannot now.
                 hopes.insert(self.config.node);

@@ -141,7 +141,7 @@ impl Replica {
                 let step = &mut Step { storage, now, electorate: &self.council.electorate() };
                 self.catalog.handle_reachable(step, here)?;
             }
-            Input::Lagging(members) => self.catalog.handle_lagging(members),
+            Input::Lagging(members) => self.catalog.handle_lagging(&members),
             Input::Indispensable(members) => self.council.handle_indispensable(members),
             Input::RoundTrip(longest) => self.catalog.handle_round_trip(longest),
             Input::Announced { from, announcement } => {

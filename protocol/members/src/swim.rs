@@ -49,6 +49,7 @@ pub use exchange::Exchange;
 use health::Health;
 pub use inbound::Counters;
 use kepler_catalog::roster::{Constants, Roster};
+use kepler_types::fitness::Fitness;
 use kepler_types::identity::ClusterId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::{FittedTokens, Ring};
@@ -183,6 +184,7 @@ impl Swim {
             metadata: config.metadata.clone(),
             stopped_at: None,
             name_offer: None,
+            fitness: Fitness::Fit,
         };
         if !statement.has_room_to_grow() {
             statement.metadata.host = None;
@@ -313,10 +315,12 @@ impl Swim {
         };
         let all = std::iter::once(member(own, own.state))
             .chain(self.members.iter().map(|(_, m)| member(m.statement(), m.state())));
-        match self.constants {
+        let view = match self.constants {
             Some(constants) => View::fitted(ring, constants.reference_capacity, self.fitted.clone(), all),
             None => View::without_ring(all),
-        }
+        };
+        let statements = std::iter::once(own).chain(self.members.iter().map(|(_, m)| m.statement()));
+        view.with_fitness(statements.map(|statement| (statement.id, statement.fitness)))
     }
 
     /// Sets the adopted roster. From now on other clusters are ignored, and only roster members are on the ring.

@@ -14,7 +14,7 @@
 pub type Level = u16;
 
 /// The level of this release.
-pub const CURRENT: Level = LOGIN_CERTIFICATE;
+pub const CURRENT: Level = FITNESS;
 
 /// The minimum level for joining. A cluster that keeps history or has bound a share link requires level 5, and one that has
 /// ever used erasure coding level 6.
@@ -124,3 +124,7 @@ pub const SECOND_FACTOR: Level = 10;
 /// A member says in its statement where it would answer for the local name, confirms its cluster to a web page, and refuses
 /// home-only keys from outside. An earlier release passes that statement on unchanged.
 pub const LOCAL_NAMES: Level = 10;
+
+/// A member says in its statement how fit it is, and answers a ping with its speed. An earlier release passes that statement
+/// on unchanged, and counts as fit.
+pub const FITNESS: Level = 11;

@@ -16,6 +16,7 @@
 //! | [`durability`] | what a write must have reached before it is answered |
 //! | [`ring`], [`view`], [`explain`] | where chunks belong, which members are present, and why a chunk belongs there |
 //! | [`link`] | the measured link to a peer: windows, frame sizes and hedged reads |
+//! | [`fitness`] | how well a member that gossips can work, and which members a request waits for |
 //! | [`record`] | typed values that the cluster keeps for itself under system names |
 //! | [`access`], [`key_records`], [`quota`], [`invitation`] | permissions, and the records of keys, quotas and invitations |
 //! | [`level`], [`wire`] | the formats that a member understands; what all messages have in common |
@@ -39,6 +40,7 @@ pub mod durability;
 pub mod explain;
 #[warn(missing_docs)]
 pub mod file_meta;
+pub mod fitness;
 #[warn(missing_docs)]
 pub mod holes;
 #[warn(missing_docs)]

@@ -52,6 +52,12 @@ const LATE_APART: Duration = Duration::from_millis(750);
 /// How long a peer counts as lagging after its last late copy, and gets no shards of writes after a late shard.
 const LAGGING_FOR: Duration = Duration::from_secs(60);
 
+/// The most bytes that writes store as whole copies on other members, beyond what a slow peer can have received since.
+const MOST_SKIPPED_BYTES: u64 = 1 << 30;
+
+/// The rate at which those bytes count as received while the link is unmeasured.
+const ASSUMED_CATCH_UP_RATE: u64 = 1_000_000;
+
 /// Which way bytes go, as seen from this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
@@ -153,6 +159,8 @@ pub struct Read {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Link {
     halves: [Half; 2],
+    /// Throughput of clients' large chunks in both directions. Background traffic is throttled, and shows no link's speed.
+    unthrottled: Meter,
     /// Smoothed, including time in queues.
     round_trip: Option<Duration>,
     /// The shortest round trips of the present period and the one before.
@@ -163,6 +171,11 @@ pub struct Link {
     late: Option<(u32, Instant)>,
     /// When a write gave up waiting for the peer's shard.
     late_shard: Option<Instant>,
+    /// Shards in a row that the peer stored many times later than the other owners, and when the last one was counted.
+    slow_shards: Option<(u32, Instant)>,
+    /// The bytes that writes have left out and the peer cannot have received yet, and when they were counted.
+    skipped: (u64, Instant),
+    is_unreached: bool,
 }
 
 impl Link {
@@ -179,6 +192,36 @@ impl Link {
     /// Bytes a second in this direction, once measured.
     pub const fn rate(&self, direction: Direction) -> Option<u64> {
         self.half(direction).meter.rate()
+    }
+
+    /// The meter of transfers that are not throttled, to record them.
+    pub const fn unthrottled_mut(&mut self) -> &mut Meter {
+        &mut self.unthrottled
+    }
+
+    /// Bytes a second that such transfers have lately reached, once measured.
+    pub const fn unthrottled_rate(&self) -> Option<u64> {
+        self.unthrottled.rate()
+    }
+
+    /// When such a transfer last made progress; the origin if none has.
+    pub const fn unthrottled_at(&self) -> Instant {
+        self.unthrottled.counted
+    }
+
+    /// When bytes of a chunk last moved in either direction.
+    pub fn last_moved(&self) -> Option<Instant> {
+        self.half(Direction::Send).moved.max(self.half(Direction::Receive).moved)
+    }
+
+    /// Whether the peer gossips, but has answered no ping for a while.
+    pub const fn is_unreached(&self) -> bool {
+        self.is_unreached
+    }
+
+    /// Records the verdict of the pings.
+    pub const fn set_unreached(&mut self, is_unreached: bool) {
+        self.is_unreached = is_unreached;
     }
 
     /// The smoothed round trip, once measured.
@@ -277,7 +320,7 @@ impl Link {
         is_silent || is_outrun || waited >= at_worst.max(first_byte)
     }
 
-    /// The peer stored a copy, in time for the write or later than a write waits for a straggler.
+    /// The peer stored a copy in time for the write, or it did not: it was late, or gave no answer.
     pub fn handle_copy(&mut self, now: Instant, in_time: bool) {
         self.late_shard = self.late_shard.filter(|_| !in_time);
         self.late = match self.late {
@@ -299,10 +342,39 @@ impl Link {
         self.late_shard = Some(now);
     }
 
+    /// The peer stored its shard, in time or many times later than the other owners. A run of slow ones counts as a late one.
+    pub fn handle_shard(&mut self, now: Instant, in_time: bool) {
+        self.slow_shards = match self.slow_shards {
+            _ if in_time => None,
+            Some((_, last)) if now.since(last) < LATE_APART => return,
+            Some((count, _)) => Some((count.saturating_add(1), now)),
+            None => Some((1, now)),
+        };
+        if self.slow_shards.is_some_and(|(count, _)| count >= LATE_COPIES) {
+            self.handle_late_shard(now);
+        }
+    }
+
+    /// A write stored a chunk of `bytes` as whole copies, so as not to wait for the peer's shard.
+    pub fn handle_skipped_shard(&mut self, now: Instant, bytes: u64) {
+        self.skipped = (self.skipped_bytes(now).saturating_add(bytes), now);
+    }
+
+    /// Whether writes may still leave a slow peer's shard out. Whole copies take room until the peer has caught up.
+    pub fn may_skip_shard(&self, now: Instant) -> bool {
+        self.skipped_bytes(now) < MOST_SKIPPED_BYTES
+    }
+
     /// Whether writes go to copies at once instead of waiting for the peer's shard. A copy that is in time ends this. Late
     /// copies do not cause it: a write can do without a copy, but needs every shard, so it waits much longer for one.
     pub fn is_left_out_of_stripes(&self, now: Instant) -> bool {
         self.late_shard.is_some_and(|at| now.since(at) < LAGGING_FOR)
+    }
+
+    fn skipped_bytes(&self, now: Instant) -> u64 {
+        let (bytes, counted) = self.skipped;
+        let rate = self.rate(Direction::Send).unwrap_or(ASSUMED_CATCH_UP_RATE);
+        bytes.saturating_sub((rate as f64 * now.since(counted).as_secs_f64()) as u64)
     }
 
     fn bytes_in(&self, direction: Direction, time: Duration) -> u64 {

@@ -11,9 +11,12 @@ use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::fitness::{Fitness, Responsiveness};
 use crate::level::Level;
+use crate::link::Link;
 use crate::node_id::NodeId;
 use crate::ring::{FittedTokens, Ring, WeightedNode};
+use crate::time::Instant;
 
 /// What a member is doing, as the membership protocol sees it.
 #[derive(
@@ -154,6 +157,8 @@ pub struct View {
     members: BTreeMap<NodeId, Member>,
     ring: Ring,
     pub(crate) fitted: FittedTokens,
+    /// The members that say that they are not fit.
+    ailing: BTreeMap<NodeId, Fitness>,
 }
 
 impl View {
@@ -180,13 +185,27 @@ impl View {
             &fitted,
             members.values().filter(|m| m.state.is_on_ring()).map(Member::weighted),
         );
-        Self { members, ring, fitted }
+        Self { members, ring, fitted, ailing: BTreeMap::new() }
     }
 
     /// A snapshot with an empty ring, for use until the cluster's constants are known.
     pub fn without_ring(members: impl IntoIterator<Item = Member>) -> Self {
         let members = members.into_iter().map(|m| (m.id, m)).collect();
-        Self { members, ring: Ring::default(), fitted: FittedTokens::new() }
+        Self { members, ring: Ring::default(), fitted: FittedTokens::new(), ailing: BTreeMap::new() }
+    }
+
+    /// The same view, with what the members say of their fitness. The word of an unreachable member no longer counts.
+    #[must_use]
+    pub fn with_fitness(mut self, verdicts: impl IntoIterator<Item = (NodeId, Fitness)>) -> Self {
+        let is_reachable = |id: &NodeId| self.members.get(id).is_some_and(|m| m.state.is_reachable());
+        let ailing = verdicts.into_iter().filter(|(id, fitness)| !fitness.is_fit() && is_reachable(id));
+        self.ailing = ailing.collect();
+        self
+    }
+
+    /// What a member says of its fitness. One that says nothing counts as fit.
+    pub fn fitness(&self, id: &NodeId) -> Fitness {
+        self.ailing.get(id).copied().unwrap_or_default()
     }
 
     /// All members, by id, this node among them.
@@ -256,6 +275,20 @@ impl Member {
     }
 }
 
+impl Responsiveness {
+    /// The reachable members other than `me` that are not prompt.
+    pub fn of_lagging(
+        me: NodeId,
+        view: &View,
+        link: impl Fn(NodeId) -> Link,
+        now: Instant,
+    ) -> BTreeMap<NodeId, Self> {
+        let peers = view.members().filter(|member| member.id != me && member.state.is_reachable());
+        let all = peers.map(|peer| (peer.id, Self::of(view.fitness(&peer.id), &link(peer.id), now)));
+        all.filter(|(_, responsiveness)| *responsiveness != Self::Prompt).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -284,6 +317,15 @@ mod tests {
         for state in [State::Joining, State::Dead, State::Leaving, State::Left] {
             assert!(before.ring() != view(state).ring(), "{state:?}");
         }
+    }
+
+    #[test]
+    fn fitness_moves_nothing_and_ends_with_a_death() {
+        let view = View::new(1 << 30, [Member::sample("a", State::Alive), Member::sample("b", State::Dead)]);
+        let ids: [NodeId; 2] = ["a", "b"].map(|id| id.parse().unwrap());
+        let ailing = view.clone().with_fitness(ids.map(|id| (id, Fitness::HungDisk)));
+        assert_eq!(ids.map(|id| ailing.fitness(&id)), [Fitness::HungDisk, Fitness::Fit]);
+        assert!(ailing.ring() == view.ring());
     }
 
     #[test]

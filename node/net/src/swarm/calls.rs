@@ -1,11 +1,9 @@
 //! `/kepler/catalog/1`, `/kepler/gossip/1`, `/kepler/load/1`, `/kepler/operations/1`,
-//! `/kepler/replicator/1`, `/kepler/ping/1`: one request, one answer.
+//! `/kepler/replicator/1`: one request, one answer.
 //!
 //! A request is a length (32 bits, big-endian) and so many bytes; an answer is a status byte (0, or the
 //! number of a [`Refusal`]), a length and so many bytes. Bodies are opaque here and at most
-//! [`MAX_BODY_BYTES`]. A ping is eight bytes, sent back.
-
-use std::time::Duration;
+//! [`MAX_BODY_BYTES`].
 
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -102,27 +100,6 @@ pub(super) async fn answer(
         Ok(Err(_)) => Err(Refusal::Failed),
         Err(_) => Err(Refusal::Busy),
     }
-}
-
-/// Sends eight bytes and waits for them; the caller sets the deadline.
-pub(super) async fn ping(mut io: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), StreamError> {
-    let sent = *b"kepler-1";
-    io.write_all(&sent).await?;
-    io.flush().await?;
-    let mut back = [0; 8];
-    io.read_exact(&mut back).await?;
-    if back == sent { Ok(()) } else { Err(StreamError::Malformed) }
-}
-
-/// Sends eight bytes back.
-pub(super) async fn serve_ping(
-    mut io: impl AsyncRead + AsyncWrite + Unpin,
-    stall: Duration,
-) -> Result<(), StreamError> {
-    let mut bytes = [0; 8];
-    within(stall, io.read_exact(&mut bytes)).await?;
-    within(stall, io.write_all(&bytes)).await?;
-    within(stall, io.close()).await
 }
 
 #[cfg(test)]

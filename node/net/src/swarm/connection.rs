@@ -38,7 +38,7 @@ use super::link::Link;
 use super::paths::Remote;
 use super::punching::leads;
 use super::unreached::UnreachedPeers;
-use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, transfer};
+use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, ping, transfer};
 
 /// A connection with fewer streams than this is not worth a second one beside it.
 const BUSY_STREAMS: usize = 2;
@@ -470,7 +470,10 @@ fn serve(server: &Arc<Server>, stream: Stream, protocol: Protocol, peer: Peer) {
             Protocol::Transfer => transfer::serve(stream, peer.node, &server).await,
             Protocol::Call(service) => calls::serve(stream, service, peer, &server).await,
             Protocol::Line => line::serve(stream, peer, &server).await,
-            Protocol::Ping => calls::serve_ping(stream, server.limits.stall).await,
+            Protocol::Ping => {
+                let speed = *server.counters.links.own_speed();
+                ping::serve(stream, speed, server.limits.stall).await
+            }
         };
         if let Err(error) = served {
             debug!(peer = %peer.node, protocol = protocol.as_ref(), %error, "an exchange was interrupted");

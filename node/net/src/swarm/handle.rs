@@ -13,6 +13,7 @@ use kepler_base::throttle::Throttle;
 use kepler_chunks::forwarding;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::{Chunk, ChunkId};
+use kepler_types::fitness::Speed;
 use kepler_types::level::{Level, REFER_BY_LINE};
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
@@ -31,6 +32,7 @@ use super::limits::{
 };
 use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question, shards};
 use super::links::{Link, Links};
+use super::ping::{self, PingKind};
 use super::proof::ClusterKeys;
 use super::transfer::Hop;
 use super::{
@@ -376,14 +378,21 @@ impl Handle {
 
     /// Whether a member answers on a stream within `deadline`. It waits for no turn, and measures the round trip.
     pub async fn ping(&self, to: NodeId, deadline: Duration) -> bool {
+        self.ping_as(to, PingKind::Plain, deadline).await.is_some()
+    }
+
+    /// The same for any kind of ping. Returns the speed that the member has reported, which is unknown after a plain one.
+    pub async fn ping_as(&self, to: NodeId, kind: PingKind, deadline: Duration) -> Option<Speed> {
         let ping = async |stream: Stream| {
             let sent = Instant::now();
-            calls::ping(stream).await?;
-            self.links().to(to).record(|link, now| link.handle_ping(now, sent.elapsed()));
-            Ok(())
+            let speed = ping::send(stream, kind).await?;
+            // On a slow link the padding takes longer than the round trip.
+            if kind != PingKind::Padded {
+                self.links().to(to).record(|link, now| link.handle_ping(now, sent.elapsed()));
+            }
+            Ok(speed)
         };
-        let pinging = self.attempt(to, Protocol::Ping, ping);
-        matches!(tokio::time::timeout(deadline, pinging).await, Ok(Ok(())))
+        tokio::time::timeout(deadline, self.attempt(to, Protocol::Ping, ping)).await.ok()?.ok()
     }
 
     /// Ends the swarm: takes nothing new, lets requests of peers finish, closes all connections; within

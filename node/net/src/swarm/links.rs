@@ -11,6 +11,7 @@ use kepler_base::throttle::Throttle;
 use kepler_chunks::forwarding::ForwardingState;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::SMALL_BYTES;
+use kepler_types::fitness::Speed;
 use kepler_types::link;
 use kepler_types::link::{Direction, MIN_WINDOW, Uplink};
 use kepler_types::node_id::NodeId;
@@ -36,6 +37,7 @@ const HOLDER_DELAY: Duration = Duration::from_millis(250);
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
     forwarding: Mutex<ForwardingState>,
+    own_speed: Mutex<Speed>,
     shared: Arc<SharedUplink>,
 }
 
@@ -59,6 +61,7 @@ impl Default for Links {
         Self {
             peers: Mutex::default(),
             forwarding: Mutex::default(),
+            own_speed: Mutex::default(),
             shared: Arc::new(SharedUplink { origin, uplink: Mutex::default(), pacer }),
         }
     }
@@ -86,6 +89,17 @@ impl Links {
     /// Between which peers chunks are forwarded.
     pub fn forwarding(&self) -> MutexGuard<'_, ForwardingState> {
         self.forwarding.lock()
+    }
+
+    /// The figures with which this node answers a ping.
+    pub fn own_speed(&self) -> MutexGuard<'_, Speed> {
+        self.own_speed.lock()
+    }
+
+    /// The peers that gossip, but answer no ping.
+    pub fn unreached(&self) -> BTreeSet<NodeId> {
+        let peers = self.peers.lock();
+        peers.iter().filter(|(_, link)| link.measured().is_unreached()).map(|(peer, _)| *peer).collect()
     }
 
     /// The peers that are regularly late with their copies.
@@ -175,7 +189,7 @@ impl Link {
 
     /// When bytes of a chunk last moved in either direction.
     pub(super) fn last_moved(&self) -> Option<Instant> {
-        self.moved(Direction::Send).max(self.moved(Direction::Receive))
+        self.0.state.lock().last_moved()
     }
 
     /// Ends once no chunk has moved for `limit`, counted from now at the earliest.
@@ -189,11 +203,13 @@ impl Link {
         Ticket { link: self.clone(), direction, bytes, admitted: false }
     }
 
-    /// Begins to move `bytes`. Small chunks show that the link works, but not how fast it is.
-    pub(super) fn flow(&self, direction: Direction, bytes: u64) -> Flow<'_> {
+    /// Begins to move `bytes`. Small chunks show that the link works, but not how fast it is. Background traffic has a `pace`.
+    pub(super) fn flow(&self, direction: Direction, bytes: u64, pace: Option<Pace>) -> Flow<'_> {
         let is_metered = bytes > SMALL_BYTES as u64;
         let on_uplink = is_metered && direction == Direction::Send && self.measured().is_distant();
-        let flow = Flow { link: self, direction, is_metered, on_uplink, progress: Mutex::default() };
+        let is_unthrottled = is_metered && pace.is_none();
+        let flow =
+            Flow { link: self, direction, is_metered, is_unthrottled, on_uplink, progress: Mutex::default() };
         flow.on_meters(link::Meter::begin);
         flow
     }
@@ -265,6 +281,7 @@ pub(super) struct Flow<'a> {
     link: &'a Link,
     direction: Direction,
     is_metered: bool,
+    is_unthrottled: bool,
     on_uplink: bool,
     progress: Mutex<Progress>,
 }
@@ -308,6 +325,9 @@ impl Flow<'_> {
     fn on_meters(&self, change: impl Fn(&mut link::Meter, Instant)) {
         if self.is_metered {
             self.link.record(|link, now| change(&mut link.half_mut(self.direction).meter, now));
+        }
+        if self.is_unthrottled {
+            self.link.record(|link, now| change(link.unthrottled_mut(), now));
         }
         if self.on_uplink {
             let shared = &self.link.0.shared;

@@ -279,7 +279,7 @@ async fn send(
     hop: &Hop<'_>,
 ) -> Result<Reply, StreamError> {
     let (mut reader, mut writer) = io.split();
-    let flow = hop.link.flow(Direction::Send, slices.iter().map(|slice| slice.len() as u64).sum());
+    let flow = hop.link.flow(Direction::Send, slices.iter().map(|slice| slice.len() as u64).sum(), pace);
     let sending = write_chunk(&mut writer, slices, pace, hop, &flow, hop.limits.stall);
     let answer = async {
         loop {
@@ -335,7 +335,7 @@ struct Intake<'a> {
 impl<'a> Intake<'a> {
     fn new(hop: &'a Hop<'a>, bytes: u64, pace: Option<Pace>, reports: bool) -> Self {
         let report_at = reports.then(|| Instant::now() + PROGRESS_EVERY);
-        Self { hop, flow: hop.link.flow(Direction::Receive, bytes), pace, report_at }
+        Self { hop, flow: hop.link.flow(Direction::Receive, bytes, pace), pace, report_at }
     }
 
     /// Fills `buffer` with the next bytes.
@@ -513,9 +513,10 @@ async fn give(
     let hop = Hop::of(from, server);
     let size = pieces.iter().map(Bytes::len).sum::<usize>();
     within(limits.stall, write_message(io, &reply)).await?;
-    let flow = hop.link.flow(Direction::Send, size as u64);
+    let pace = background.then_some(Pace::Full);
+    let flow = hop.link.flow(Direction::Send, size as u64, pace);
     // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.
-    write_chunk(io, &pieces, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
+    write_chunk(io, &pieces, pace, &hop, &flow, limits.answer).await?;
     drop(slot);
     // The reader ends the stream when it has everything, which completes the measurement.
     if size > SMALL_BYTES && tokio::time::timeout(limits.stall, io.read(&mut [0])).await.is_ok() {

@@ -28,6 +28,11 @@ impl Activity {
         self.0.send_replace(Instant::now());
     }
 
+    /// Whether the database has not changed for a while.
+    pub fn is_idle(&self) -> bool {
+        self.0.borrow().elapsed() >= IDLE_AFTER
+    }
+
     /// Waits between two rounds of periodic work: for `pause`, or on an idle node until the database changes, but at most
     /// 15 s.
     pub async fn pause(&self, pause: Duration) {

@@ -17,11 +17,11 @@ const STALLED: Duration = Duration::from_secs(3);
 /// How long a finished commit counts towards a stall. Refused writes commit nothing, so they could not end one.
 const STALL_MEMORY: Duration = Duration::from_secs(10);
 
-/// The latest commits, if they were all slow, and the one in progress.
+/// The latest commits, and the one in progress.
 #[derive(Debug, Default)]
 pub struct CommitTimes {
     /// The latest first.
-    slow: VecDeque<Duration>,
+    latest: VecDeque<Duration>,
     ended: Instant,
     running_since: Option<Instant>,
 }
@@ -35,23 +35,33 @@ impl CommitTimes {
     pub fn end(&mut self, now: Instant) -> Duration {
         let took = now.since(self.running_since.take().unwrap_or(now));
         self.ended = now;
-        self.slow.push_front(took);
-        self.slow.truncate(if took < SLOW { 0 } else { COMMITS });
+        self.latest.push_front(took);
+        self.latest.truncate(COMMITS);
         took
     }
 
-    /// The median time of the latest commits, if the disk is slow.
-    pub fn slow(&self) -> Option<Duration> {
-        let mut times = Vec::from(self.slow.clone());
+    /// The median time of the latest commits, once there are enough.
+    pub fn usual(&self) -> Option<Duration> {
+        let mut times = Vec::from(self.latest.clone());
         times.sort();
         (times.len() == COMMITS).then(|| times[COMMITS / 2])
+    }
+
+    /// The same, if the disk is slow.
+    pub fn slow(&self) -> Option<Duration> {
+        if self.latest.iter().all(|took| *took >= SLOW) { self.usual() } else { None }
+    }
+
+    /// How long the commit in progress has taken so far.
+    pub fn running(&self, now: Instant) -> Option<Duration> {
+        self.running_since.map(|since| now.since(since))
     }
 
     /// How long a commit takes at least, if the disk is too slow for writes: two commits in a row have taken [`STALLED`], or
     /// the one in progress has taken as long as three.
     pub fn stalled(&self, now: Instant) -> Option<Duration> {
-        let running = self.running_since.map(|since| now.since(since)).filter(|took| *took >= STALLED);
-        let recent = self.slow.iter().copied().filter(|_| now.since(self.ended) < STALL_MEMORY);
+        let running = self.running(now).filter(|took| *took >= STALLED);
+        let recent = self.latest.iter().copied().filter(|_| now.since(self.ended) < STALL_MEMORY);
         let mut stalled = running.into_iter().chain(recent).take_while(|took| *took >= STALLED);
         match (stalled.next(), stalled.next()) {
             (Some(latest), Some(before)) => Some(latest.max(before)),
@@ -83,6 +93,7 @@ mod tests {
         assert_eq!(times.slow(), Some(Duration::from_millis(300)));
         commit(&mut times, 0, 5);
         assert_eq!(times.slow(), None);
+        assert_eq!(times.usual(), Some(Duration::from_millis(300)));
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! A listing covers all names, so it cannot use one name's quorum. It asks every member for that member's own writes,
 //! and pulls the missing ones. For a silent member's writes it asks the others. That is enough if the responders
 //! overlap every quorum. Later writes are not awaited. Concurrent listings share a round.
+//!
+//! A lagging member counts as silent from the start if the others suffice, and is asked after all if one of them is late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,6 +55,8 @@ struct Round {
     late: BTreeSet<NodeId>,
     /// Members whose writes the others were asked for.
     silent: BTreeSet<NodeId>,
+    /// Those of them that were not asked, because they lag.
+    spared: BTreeSet<NodeId>,
     /// Members with an intact database from which everything requested was merged.
     heard: BTreeSet<NodeId>,
     patience: Instant,
@@ -106,20 +110,31 @@ impl Catalog {
         let members = Arc::clone(&step.electorate.members);
         self.rounds.next = step.now + BETWEEN * u32::try_from(members.len()).unwrap_or(u32::MAX);
         let others = members.keys().filter(|member| **member != self.config.node);
-        let (here, away) = others.copied().partition(|member| self.is_reachable(member));
+        let is_here = |member: &NodeId| self.is_reachable(member) && !self.unreached.contains(member);
+        let (here, away) = others.copied().partition(is_here);
         let mut round = Round {
             commands: std::mem::take(&mut self.rounds.waiting),
             open: BTreeMap::new(),
             late: BTreeSet::new(),
             silent: away,
+            spared: BTreeSet::new(),
             heard: here,
             patience: step.now,
             end: step.now + self.rounds.patience() * TRIES,
         };
         if step.electorate.may_vote() && !Bug::ListsWhatIsHere.is_planted() {
+            self.spare_lagging(step, &mut round);
             self.ask_all(step, &mut round);
         }
         self.advance_sync(step, round)
+    }
+
+    /// Leaves out as many lagging members as the round can do without.
+    fn spare_lagging(&self, step: &Step<'_>, round: &mut Round) {
+        let dispensable = smallest_majority(step).unwrap_or(0).saturating_sub(round.silent.len() + 1);
+        round.spared = round.heard.intersection(&self.lagging).take(dispensable).copied().collect();
+        round.heard = &round.heard - &round.spared;
+        round.silent.extend(&round.spared);
     }
 
     /// Asks the responsive members for their own writes and those of the silent members.
@@ -150,6 +165,8 @@ impl Catalog {
     /// Continues the round once every member has answered or timed out.
     fn advance_sync(&mut self, step: &mut Step<'_>, mut round: Round) -> Result<()> {
         if round.open.is_empty() && !round.late.is_empty() && step.now < round.end {
+            round.silent = &round.silent - &round.spared;
+            round.heard.append(&mut round.spared);
             round.silent.append(&mut round.late);
             self.ask_all(step, &mut round);
         }
@@ -169,7 +186,7 @@ impl Catalog {
     fn covers_every_quorum(&self, step: &Step<'_>, round: &Round) -> bool {
         let is_unheard = |member: &&NodeId| **member != self.config.node && !round.heard.contains(member);
         let unheard = step.electorate.members.keys().filter(is_unheard).count();
-        let majority = step.electorate.rings.iter().map(|(_, replicas)| replicas / 2 + 1).min();
+        let majority = smallest_majority(step);
         (step.electorate.may_vote() || step.electorate.has_every_write)
             && (round.silent.is_empty() || majority.is_some_and(|majority| unheard < majority))
     }
@@ -231,4 +248,9 @@ impl Catalog {
         }
         self.advance_sync(step, round)
     }
+}
+
+/// The fewest members that hold an acknowledged write.
+fn smallest_majority(step: &Step<'_>) -> Option<usize> {
+    step.electorate.rings.iter().map(|(_, replicas)| replicas / 2 + 1).min()
 }

@@ -7,6 +7,7 @@ use kepler_catalog::storage::Storage;
 use kepler_catalog::{Electorate, Step};
 use kepler_testkit::effort::{seeds, with_seeds};
 use kepler_types::durability::Durability;
+use kepler_types::fitness::Responsiveness;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Moved, Version, head};
@@ -664,4 +665,37 @@ fn a_listing_waits_longer_for_members_on_long_links_but_not_without_limit() {
     let [near, far, absurd] = [0, 200, 60_000].map(waited);
     assert!(near < Duration::from_secs(1) && far > Duration::from_secs(1), "{near:?}, {far:?}");
     assert!(absurd < Duration::from_secs(7), "{absurd:?}");
+}
+
+/// Three members, of which the first is told that the last is `responsiveness`.
+fn beside_sick_member(responsiveness: Responsiveness) -> Net {
+    let mut net = Net::new(5, 3, 3);
+    net.run_for(Duration::from_secs(1));
+    let sick = net.nodes[2].id;
+    net.step(0, |catalog, _| {
+        catalog.handle_lagging(&[(sick, responsiveness)].into());
+        Ok(())
+    });
+    net
+}
+
+#[test]
+fn a_listing_does_not_wait_for_a_lagging_member_unless_it_needs_it() {
+    let mut net = beside_sick_member(Responsiveness::Late);
+    net.cut.extend([(2, 0)]);
+    let asked = net.now;
+    assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Majority));
+    assert!(net.now.since(asked) < Duration::from_millis(300), "it has waited for the timeout");
+
+    let mut net = beside_sick_member(Responsiveness::Late);
+    net.cut.extend([(1, 0)]);
+    assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Majority));
+}
+
+#[test]
+fn a_listing_does_not_count_on_an_unreached_member() {
+    let mut net = beside_sick_member(Responsiveness::Unreached);
+    assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Majority));
+    net.cut.extend([(1, 0)]);
+    assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Local));
 }

@@ -1,6 +1,6 @@
 //! The inputs and outputs of a replica, and the messages between replicas.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use kepler_catalog::roster::council::{OperatorRefused, Peer, PendingRemovals};
 use kepler_catalog::roster::message::Mark;
 use kepler_catalog::roster::recoding::Goal;
 use kepler_types::access::CallerId;
+use kepler_types::fitness::Responsiveness;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -74,8 +75,8 @@ pub enum Input {
     },
     /// The gossip view has changed.
     View(Arc<View>),
-    /// These members are regularly late: a write that has its majority does not wait for them.
-    Lagging(BTreeSet<NodeId>),
+    /// These members are not prompt: a request waits for them only if it needs them.
+    Lagging(BTreeMap<NodeId, Responsiveness>),
     /// The others lack the room for the chunks of these dead members, so they are not removed automatically.
     Indispensable(BTreeSet<NodeId>),
     /// The longest round trip to a distant member has changed: listings wait that much longer for answers.

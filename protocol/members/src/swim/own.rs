@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use kepler_types::fitness::Fitness;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::{MAX_RELAYS, Metadata, State};
 
@@ -46,6 +47,11 @@ impl Swim {
     /// Announces the address with which this node would answer for the cluster's local name.
     pub fn set_name_offer(&mut self, offer: Option<Ipv4Addr>) {
         self.update_statement(|own| own.name_offer = offer);
+    }
+
+    /// Announces this node's verdict on itself.
+    pub fn set_fitness(&mut self, fitness: Fitness) {
+        self.update_statement(|own| own.fitness = fitness);
     }
 
     /// Starts a decommission: this node gives up its ring tokens and drains its data.
@@ -115,7 +121,7 @@ impl Swim {
         statement.incarnation = (statement.incarnation.max(previous.incarnation) + 1).min(MAX_INCARNATION);
         let was = previous.state;
         let state = statement.state;
-        let changed = was != state || previous.metadata != statement.metadata;
+        let changed = was != state || statement.changes_view_of(previous);
         self.me = Record::sign(&self.config.identity, statement);
         self.broadcast_own_statement();
         if changed {

@@ -31,7 +31,7 @@ impl Swim {
         }
     }
 
-    /// Changes a member, updates its suspicion and probing, and emits an event if its state or metadata changed.
+    /// Changes a member, updates its suspicion and probing, and emits an event if its state, metadata or fitness changed.
     pub(super) fn transition(&mut self, slot: Slot, change: impl FnOnce(&mut Member)) {
         let Some((was, record)) = self.members.get(slot).map(|m| (m.state(), m.record.clone())) else {
             return;
@@ -40,7 +40,7 @@ impl Swim {
         let Some(member) = self.members.get(slot) else { return };
         let node = member.id();
         let state = member.state();
-        let moved = was != state || record.statement().metadata != member.statement().metadata;
+        let moved = was != state || member.statement().changes_view_of(record.statement());
         if member.suspicion().is_none() || !state.is_reachable() {
             self.suspicions.end(slot);
         }

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::{Metadata, State, key_tag};
@@ -41,11 +42,21 @@ pub struct Statement {
     /// [`LOCAL_NAMES`](kepler_types::level::LOCAL_NAMES) on.
     #[n(5)]
     pub name_offer: Option<Ipv4Addr>,
+    /// Its verdict on itself; from [`FITNESS`](kepler_types::level::FITNESS) on.
+    #[n(6)]
+    #[cbor(default, skip_if = "Fitness::is_fit")]
+    pub fitness: Fitness,
 }
 
 impl Statement {
+    /// Whether a view would show the node's details differently after this statement than after `other`.
+    pub(crate) fn changes_view_of(&self, other: &Self) -> bool {
+        self.metadata != other.metadata || self.fitness != other.fitness
+    }
+
     /// Whether members will still accept this statement once it has grown by everything that changes while a node
-    /// runs: the incarnation, an IPv6 address, a local address, relays, the time of its stop, an offer for the name.
+    /// runs: the incarnation, an IPv6 address, a local address, relays, the time of its stop, an offer for the name,
+    /// its fitness.
     pub(crate) fn has_room_to_grow(&self) -> bool {
         const GROWTH: usize = 80;
         minicbor::to_vec(self).is_ok_and(|body| body.len() + GROWTH <= MAX_STATEMENT)

@@ -97,6 +97,27 @@ fn a_peer_lags_after_repeated_late_copies_and_not_after_one_pause() {
 }
 
 #[test]
+fn only_a_run_of_slow_shards_leaves_a_peer_out_of_stripes() {
+    let mut link = Link::default();
+    let one_pause = [(0, false), (1, false), (2, false)];
+    for (millis, in_time) in one_pause.into_iter().chain([(1000, true), (2000, false), (3000, false)]) {
+        link.handle_shard(at(millis), in_time);
+        assert!(!link.is_left_out_of_stripes(at(millis)));
+    }
+    link.handle_shard(at(4000), false);
+    assert!(link.is_left_out_of_stripes(at(4000)));
+}
+
+#[test]
+fn shards_are_skipped_only_up_to_a_cap_and_again_as_the_peer_catches_up() {
+    let mut link = Link::default();
+    link.handle_skipped_shard(at(0), MOST_SKIPPED_BYTES - 1);
+    assert!(link.may_skip_shard(at(0)));
+    link.handle_skipped_shard(at(0), 2 * ASSUMED_CATCH_UP_RATE);
+    assert_eq!([0, 1000, 2000].map(|millis| link.may_skip_shard(at(millis))), [false, false, true]);
+}
+
+#[test]
 fn a_link_is_distant_by_its_shortest_recent_round_trip() {
     let mut link = link(1_000_000, 1);
     for (millis, is_distant) in [(5000, false), (61_000, false), (122_000, true)] {

@@ -115,7 +115,7 @@ fn member_in_session_with(peer: &mut Sealer) -> Swim {
     thread_local! {
         static CONFIG: Config = config();
         static PEER: Update =
-            sign(Statement { id: id("b"), incarnation: 1, state: State::Alive, metadata: metadata([2; 32]), stopped_at: None, name_offer: None });
+            sign(Statement { id: id("b"), incarnation: 1, state: State::Alive, metadata: metadata([2; 32]), stopped_at: None, name_offer: None, fitness: Default::default() });
     }
     let mut member = Swim::new(Instant::ZERO, CONFIG.with(Config::clone), fastrand::Rng::with_seed(1));
     let ping = packet(Message::Ping { nonce: 0 }).to_bytes();

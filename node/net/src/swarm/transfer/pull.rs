@@ -32,7 +32,7 @@ pub(in crate::swarm) async fn pull(
 ) -> Result<(), PeerError> {
     let request = Pull { id: chunk.id(), size: chunk.size() as u64, dots: dots.to_vec(), source };
     within(silence, write_message(&mut io, &Request::Pull(request))).await?;
-    let flow = hop.link.flow(Direction::Send, 0);
+    let flow = hop.link.flow(Direction::Send, 0, None);
     loop {
         match within(silence, read_message(&mut io, MAX_REPLY_BYTES)).await? {
             Reply::Receiving => flow.advance(0),

@@ -2,6 +2,7 @@ use ed25519_dalek::SigningKey;
 use kepler_testkit::effort::full_or;
 use kepler_testkit::vectors;
 use kepler_testkit::vectors::MESSAGES;
+use kepler_types::fitness::Fitness;
 use kepler_types::view::Metadata;
 use proptest::prelude::*;
 
@@ -33,6 +34,7 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
         },
         stopped_at: None,
         name_offer: None,
+        fitness: Fitness::Fit,
     }
 }
 
@@ -113,11 +115,12 @@ fn gossip_is_written_and_read_as_recorded() {
     };
     stopped.metadata = behind_router[0].clone();
     let offering = Statement { name_offer: Some([192, 168, 1, 10].into()), ..stopped.clone() };
+    let unfit = Statement { fitness: Fitness::HungDisk, ..stopped.clone() };
     let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
     vectors::hold(
         MESSAGES,
         "gossip.statement",
-        &[stopped, offering],
+        &[stopped, offering, unfit],
         |s| format!("{s:?}"),
         kepler_testkit::fuzz::encode,
         read,
