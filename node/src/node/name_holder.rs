@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use kepler_base::config::Config;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_members::local_names::{Candidate, Election, HolderTenure, HomeAddress};
+use kepler_members::local_names::{Candidate, Election, HolderTenure, HomeAddress, NameOffer};
 use kepler_net::mdns::{ClaimState, Responder, home_address};
 use kepler_replication::Handles;
 use kepler_service::{ClusterAddress, HomeGateways};
@@ -27,6 +27,7 @@ pub(super) struct NameHolder {
     /// People are given the name of a certificate or a proxy instead. Logins still ask for the local one.
     has_other_name: bool,
     tenure: HolderTenure,
+    offer: NameOffer,
     responder: Option<Responder>,
     failed_at: Option<Instant>,
     /// A machine that answers for the name and is no member.
@@ -42,6 +43,7 @@ impl NameHolder {
             http_bind: config.network.http_bind,
             has_other_name: config.security.certificate.is_some() || !config.network.public_urls.is_empty(),
             tenure: HolderTenure::default(),
+            offer: NameOffer::default(),
             responder: None,
             failed_at: None,
             stranger: None,
@@ -99,7 +101,7 @@ impl Worker for NameHolder {
         let served =
             home.map(|home| home.ip).filter(|ip| self.http_bind.is_unspecified() || self.http_bind == *ip);
         let is_withdrawn = self.failed_at.is_some_and(|at| at.elapsed() < WITHDRAW_FOR);
-        let offer = if is_withdrawn { None } else { served };
+        let offer = if is_withdrawn || self.offer.is_withdrawn() { None } else { served };
         let candidates = self.handles.gossip.offer_name(offer).await?;
         let election = home.and_then(|home| Election::hold(home, &candidates));
 
@@ -108,6 +110,11 @@ impl Worker for NameHolder {
             self.stranger = None;
         }
         let own = served.map(|ip| SocketAddrV4::new(ip, me.metadata.http_port));
+        if let Some((home, gateway)) = home.zip(own) {
+            let grade = view.fitness(&me.id).grade();
+            let own = Candidate { id: me.id, state: me.state, gateway, is_direct: true, grade };
+            self.offer.handle_candidates(self.handles.store.now(), home, own, &candidates);
+        }
         let gateways = election.map(|election| HomeGateways { name_port: election.port, own });
         let is_offered = !self.has_other_name && self.stranger.is_none();
         self.address.set_gateways(if is_offered { gateways } else { None });

@@ -4,6 +4,7 @@
 //! holder of its own.
 
 mod holder;
+mod offer;
 mod search;
 
 use std::net::Ipv4Addr;
@@ -13,6 +14,7 @@ use kepler_types::node_id::NodeId;
 use sha2::{Digest as _, Sha256};
 
 pub use self::holder::{Candidate, Election, HolderTenure};
+pub use self::offer::NameOffer;
 pub use self::search::MemberSearch;
 
 /// The name that a member answers for. It reveals neither id, and differs between clusters whose members have the same names.

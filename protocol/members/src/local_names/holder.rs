@@ -7,6 +7,7 @@ use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use kepler_types::backoff::Backoff;
+use kepler_types::fitness::Grade;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
@@ -28,6 +29,8 @@ pub struct Candidate {
     pub gateway: SocketAddrV4,
     /// Whether its datagrams come from that address. Two homes often have the same subnet.
     pub is_direct: bool,
+    /// How fit it says it is. Only [`NameOffer`] uses this, so that every release elects the same holder.
+    pub grade: Grade,
 }
 
 impl Candidate {

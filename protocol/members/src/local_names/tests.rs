@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
 
+use kepler_types::fitness::Grade;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
 
@@ -27,6 +28,7 @@ fn candidate(number: u8) -> Candidate {
         state: State::Alive,
         gateway: SocketAddrV4::new(ip(number), 3000),
         is_direct: true,
+        grade: Grade::Fit,
     }
 }
 
@@ -85,6 +87,46 @@ fn a_holder_waits_before_each_claim_and_yields_at_once() {
     tenure.handle_conflict(at(20));
     assert!(!tenure.handle_election(at(23), true, &both));
     assert!(tenure.handle_election(at(23), true, &both[..1]), "the rival is gone");
+}
+
+#[test]
+fn a_member_withdraws_only_for_a_fitter_neighbour_that_can_take_over() {
+    use Grade::{Fit, Slow, Unfit};
+    let next = candidate(2);
+    for (grade, neighbour, is_withdrawn) in [
+        (Fit, next, false),
+        (Slow, next, true),
+        (Unfit, Candidate { grade: Slow, ..next }, true),
+        (Slow, Candidate { grade: Unfit, ..next }, false),
+        (Unfit, Candidate { grade: Unfit, ..next }, false),
+        (Unfit, Candidate { state: State::Dead, ..next }, false),
+        (Unfit, Candidate { is_direct: false, ..next }, false),
+        (Unfit, Candidate { gateway: "192.168.2.1:3000".parse().unwrap(), ..next }, false),
+        (Unfit, Candidate { gateway: SocketAddrV4::new(ip(2), 80), ..next }, false),
+    ] {
+        let own = Candidate { grade, ..candidate(1) };
+        let mut offer = NameOffer::default();
+        offer.handle_candidates(at(0), HOME, own, &[own, neighbour]);
+        assert_eq!(offer.is_withdrawn(), is_withdrawn, "{grade:?} beside {neighbour:?}");
+    }
+}
+
+#[test]
+fn a_member_that_keeps_relapsing_stays_withdrawn_longer_unless_it_is_the_last() {
+    let mut offer = NameOffer::default();
+    let mut is_withdrawn = |now, grade, others: &[Candidate]| {
+        offer.handle_candidates(at(now), HOME, Candidate { grade, ..candidate(1) }, others);
+        offer.is_withdrawn()
+    };
+    let others = [candidate(2)];
+    for (fails_at, backoff) in [(0, 0), (100, 120), (300, 240), (10_000, 0), (10_100, 120)] {
+        assert!(is_withdrawn(fails_at, Grade::Unfit, &others));
+        assert!(backoff == 0 || is_withdrawn(fails_at + backoff - 1, Grade::Fit, &others));
+        assert!(!is_withdrawn(fails_at + backoff, Grade::Fit, &others), "after the failure at {fails_at} s");
+    }
+    assert!(is_withdrawn(11_000, Grade::Unfit, &others));
+    assert!(!is_withdrawn(11_001, Grade::Fit, &[]));
+    assert!(!is_withdrawn(11_002, Grade::Fit, &others));
 }
 
 #[test]

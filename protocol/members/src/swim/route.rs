@@ -128,5 +128,6 @@ impl Swim {
 fn candidate(statement: &Statement, state: State, source: Option<IpAddr>) -> Option<Candidate> {
     let offer = statement.name_offer?;
     let gateway = SocketAddrV4::new(offer, statement.metadata.http_port);
-    Some(Candidate { id: statement.id, state, gateway, is_direct: source == Some(offer.into()) })
+    let is_direct = source == Some(offer.into());
+    Some(Candidate { id: statement.id, state, gateway, is_direct, grade: statement.fitness.grade() })
 }
