@@ -231,6 +231,8 @@ struct SharedState {
     repairs: Arc<Semaphore>,
     reports: broadcast::Sender<Report>,
     located: HolderCache,
+    /// When a read from this node's disk was last late.
+    disk_late_at: Mutex<Option<Instant>>,
     references: Mutex<WaitingReferences>,
     full_nodes: Mutex<FullNodes>,
 }
@@ -254,6 +256,7 @@ impl Chunks {
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
             reports: broadcast::Sender::new(REPORTS),
             located: HolderCache::default(),
+            disk_late_at: Mutex::default(),
             references: Mutex::default(),
             full_nodes: Mutex::new(FullNodes::default()),
         };

@@ -2,6 +2,7 @@
 
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Responsiveness;
 use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
@@ -52,6 +53,14 @@ impl Cluster<'_> {
     /// Whether a holder that misses a write's reference [adds it by itself](kepler_catalog::deferred) if the version is flagged.
     pub(crate) fn defers_references(&self) -> bool {
         self.roster.is_some_and(|roster| may_defer(roster) && roster.level(self.view) >= DEFERRED_REFERENCES)
+    }
+
+    /// What a client's request can expect of a node. This node always takes part.
+    pub fn responsiveness(&self, node: NodeId) -> Responsiveness {
+        if node == self.me {
+            return Responsiveness::Prompt;
+        }
+        Responsiveness::of(self.view.fitness(&node), &(self.link)(node), self.now)
     }
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {

@@ -144,6 +144,8 @@ pub struct Placement {
     owners: Vec<NodeId>,
     /// The nodes to try next: owners by the view's ring, then the others clockwise.
     candidates: VecDeque<NodeId>,
+    /// The nodes that are tried only if the write would lack acknowledgements without them.
+    reserve: VecDeque<NodeId>,
     /// The state of each node that was tried.
     attempts: BTreeMap<NodeId, Attempt>,
     /// The nodes that acknowledged, in order. They are distinct unless a bug is planted.
@@ -190,6 +192,19 @@ impl Placement {
         owners: impl IntoIterator<Item = NodeId>,
         local: NodeId,
     ) -> Self {
+        Self::with_reserve(now, config, preference, Vec::new(), owners, local)
+    }
+
+    /// The same with a `reserve` of further nodes, which get the chunk only if the others are too few.
+    pub fn with_reserve(
+        now: Instant,
+        config: Config,
+        preference: impl IntoIterator<Item = NodeId>,
+        reserve: Vec<NodeId>,
+        owners: impl IntoIterator<Item = NodeId>,
+        local: NodeId,
+    ) -> Self {
+        debug_assert!(reserve.is_empty() || config.durability == Durability::Quorum, "it has no choice");
         let candidates: VecDeque<NodeId> = match config.durability {
             Durability::Fast => VecDeque::from([local]),
             Durability::Quorum => distinct(preference).into(),
@@ -200,6 +215,7 @@ impl Placement {
             config,
             owners: distinct(owners),
             candidates,
+            reserve: reserve.into(),
             attempts: BTreeMap::new(),
             acked: Vec::new(),
             started: now,
@@ -241,6 +257,17 @@ impl Placement {
     pub fn stragglers_due(&self) -> Option<Instant> {
         let patience = |at: Instant| self.config.ack_grace.max(at.since(self.started) * STRAGGLER_PATIENCE);
         self.enough_at.map(|at| at + patience(at))
+    }
+
+    /// The nodes that a successful write has waited for in vain.
+    pub fn timed_out(&self) -> impl Iterator<Item = NodeId> {
+        let has_given_up = self.acked.len() < self.config.copies();
+        let is_overdue = move |attempt: &Attempt| match attempt.state {
+            State::Slow => true,
+            State::Waiting(_) => has_given_up && !attempt.is_lagging,
+            State::Failed(_) | State::Acked => false,
+        };
+        self.attempts.iter().filter(move |(_, attempt)| is_overdue(attempt)).map(|(node, _)| *node)
     }
 
     /// Records that `node` has synced the chunk to its disk.
@@ -307,7 +334,8 @@ impl Placement {
             return;
         }
         while self.wants_more() {
-            let next = self.candidates.pop_front().or_else(|| self.due_retry(now));
+            let next =
+                self.candidates.pop_front().or_else(|| self.due_retry(now)).or_else(|| self.needed_reserve());
             let Some(node) = next else { break };
             let until = now + ATTEMPT_TIMEOUT;
             let first = Attempt { state: State::Slow, failures: 0, moved: self.started, is_lagging: false };
@@ -329,7 +357,7 @@ impl Placement {
         }
         let deadline = self.deadline();
         let in_time = now < deadline && self.grace_end().is_none_or(|end| now < end);
-        let nobody_left = self.in_flight() == 0 && self.candidates.is_empty();
+        let nobody_left = self.in_flight() == 0 && self.candidates.is_empty() && self.reserve.is_empty();
         let only_laggards =
             self.awaited().next().is_none() && (self.candidates.is_empty() || !self.wants_more());
         // All wanted replicas are stored, or every node that answers promptly has one.
@@ -382,6 +410,11 @@ impl Placement {
     fn possible_acks(&self) -> usize {
         let may = |attempt: &&Attempt| matches!(attempt.state, State::Slow | State::Failed(Some(_)));
         self.attempts.values().filter(may).count()
+    }
+
+    fn needed_reserve(&mut self) -> Option<NodeId> {
+        let is_short = self.in_flight() + self.acked.len() < self.config.needed();
+        if is_short { self.reserve.pop_front() } else { None }
     }
 
     fn due_retry(&self, now: Instant) -> Option<NodeId> {

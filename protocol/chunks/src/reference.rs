@@ -12,10 +12,15 @@
 //!
 //! When the absent member returns, the holders that took the reference may be off or have lost their disks. So it
 //! [adds the reference by itself](kepler_catalog::deferred).
+//!
+//! A sick member counts as absent, unless the write fails without it: see [`left_out`].
+
+use std::collections::BTreeSet;
 
 use kepler_api::Durability;
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Responsiveness;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
 use kepler_types::view::View;
@@ -165,6 +170,19 @@ impl Attempt {
     }
 }
 
+/// The members that a write does not ask, for each of its passes through the attempts. The first pass does without all that are
+/// not prompt. If that leaves a chunk without its references, a second one asks those that can be reached.
+pub fn left_out(cluster: &Cluster<'_>, durability: Durability) -> Vec<BTreeSet<NodeId>> {
+    let lagging = Responsiveness::of_lagging(cluster.me, cluster.view, cluster.link, cluster.now);
+    let unreached = lagging.iter().filter(|(_, it)| **it == Responsiveness::Unreached);
+    let unreached: BTreeSet<NodeId> = unreached.map(|(member, _)| *member).collect();
+    if durability == Durability::Quorum && unreached.len() < lagging.len() {
+        vec![lagging.into_keys().collect(), unreached]
+    } else {
+        vec![unreached]
+    }
+}
+
 /// Whether a node must learn every acknowledged version before it collects garbage. An absent member may be the only other
 /// holder of a deferred reference, and cannot be asked for it.
 pub fn must_sync_to_collect(roster: &Roster, view: &View) -> bool {
@@ -194,6 +212,14 @@ mod tests {
             |indexes: &&[usize]| indexes.iter().map(|index| attempt.scheme()?.shard(*index)).collect();
         let referred: Vec<ReferencedPieces> = (0..).map(node).zip(indexes.iter().map(pieces)).collect();
         Some(attempt.judge(&members().seen_by(node(0)), chunk(), Durability::Quorum, &referred)?.acked.len())
+    }
+
+    #[test]
+    fn a_sick_member_is_asked_only_in_a_second_pass_or_for_all() {
+        let members = members().ailing(1, kepler_types::fitness::Fitness::SlowDisk);
+        let cluster = members.seen_by(node(0));
+        assert_eq!(left_out(&cluster, Durability::Quorum), [[node(1)].into(), BTreeSet::new()]);
+        assert_eq!(left_out(&cluster, Durability::All), [BTreeSet::new()]);
     }
 
     #[test]

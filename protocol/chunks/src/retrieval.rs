@@ -34,7 +34,10 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 const GIVE_UP_AFTER: Duration = Duration::from_millis(4_500);
 
 /// How long this node's disk may take before other holders are asked too.
-const LOCAL_HEDGE_AFTER: Duration = Duration::from_secs(2);
+pub const LOCAL_HEDGE_AFTER: Duration = Duration::from_secs(2);
+
+/// How long reads then prefer other holders. So only a few reads wait for a disk that hangs, and hold a thread.
+pub const AVOID_LATE_DISK_FOR: Duration = Duration::from_secs(10);
 
 /// A node with the shard that it holds; `None` stands for a whole copy.
 pub type Holder = (NodeId, Option<Shard>);
@@ -130,6 +133,7 @@ pub struct Retrieval {
     moved: Instant,
     checked: Instant,
     is_stalled: bool,
+    avoids_own_disk: bool,
 }
 
 impl Retrieval {
@@ -157,6 +161,7 @@ impl Retrieval {
             moved: cluster.now,
             checked: cluster.now,
             is_stalled: false,
+            avoids_own_disk: false,
         }
     }
 
@@ -190,6 +195,11 @@ impl Retrieval {
         self.holders.retain(|other| *other != holder);
         self.failed.extend(fails_again.then_some(holder));
         self.is_stale |= !fails_again;
+    }
+
+    /// Makes this node's pieces a last resort, because its disk was late a moment ago.
+    pub const fn avoid_own_disk(&mut self) {
+        self.avoids_own_disk = true;
     }
 
     /// Switches the read to the whole chunk, verified against its CID.

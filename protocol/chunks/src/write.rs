@@ -2,13 +2,18 @@
 //!
 //! The node and the simulator drive a [`ChunkWrite`]. It tries shards first ([`placement`]), and falls back to a quorum write
 //! of copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
+//!
+//! A client's write treats a sick owner that it does not need as absent: the owner is owed the chunk, or the version gets
+//! deferred references. Background work asks every owner.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::iter::from_fn;
 use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Responsiveness;
+use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::shard::{Scheme, Shard};
@@ -72,6 +77,27 @@ pub enum Step {
     Wait(Option<Instant>),
     /// The write has ended with this result.
     End(Result<PlacedChunk, Failure>),
+}
+
+/// What a write has learnt of a peer, for the writes after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkEvent {
+    /// The write has waited for its copy in vain.
+    CopyTimedOut,
+    /// It has stored its shard, or timed out.
+    Shard { in_time: bool },
+    /// A chunk of so many bytes is stored as copies, because the peer is slow.
+    ShardSkipped(u64),
+}
+
+impl LinkEvent {
+    pub fn record(self, link: &mut Link, now: Instant) {
+        match self {
+            Self::CopyTimedOut => link.handle_copy(now, false),
+            Self::Shard { in_time } => link.handle_shard(now, in_time),
+            Self::ShardSkipped(bytes) => link.handle_skipped_shard(now, bytes),
+        }
+    }
 }
 
 /// Where a written chunk is stored.
@@ -157,6 +183,9 @@ pub struct ChunkWrite {
     /// Whether an owner has stored or refused a shard. After a fallback, a review completes the stripe or finds a stand-in.
     has_begun_stripe: bool,
     progressed: Option<Instant>,
+    /// The owners that were not asked for a shard, because they are slow. A whole copy would take them even longer.
+    skipped: Vec<NodeId>,
+    events: VecDeque<(NodeId, LinkEvent)>,
 }
 
 impl ChunkWrite {
@@ -164,7 +193,19 @@ impl ChunkWrite {
         let Cluster { me, now, view, roster, .. } = *cluster;
         let begin = |size| placement::Placement::new(now, me, chunk, size, terms.durability, roster?, view);
         let stage = terms.leaf_size.and_then(begin).map(Box::new).map_or(Stage::BeforeCopies, Stage::Shards);
-        Self { me, chunk, terms, stage, full: BTreeSet::new(), has_begun_stripe: false, progressed: None }
+        let mut write = Self {
+            me,
+            chunk,
+            terms,
+            stage,
+            full: BTreeSet::new(),
+            has_begun_stripe: false,
+            progressed: None,
+            skipped: Vec::new(),
+            events: VecDeque::new(),
+        };
+        write.leave_out_sick_owners(cluster);
+        write
     }
 
     pub fn poll(&mut self, cluster: &Cluster<'_>) -> Step {
@@ -179,12 +220,16 @@ impl ChunkWrite {
             Stage::Shards(shards) => match (shards.outcome(), within) {
                 (None, _) => Step::Wait(within.and(shards.poll_timeout()).min(Some(now + CHECK_EVERY))),
                 (Some(placement::Outcome::Coded(holders)), _) => {
+                    self.events.extend(shard_events(shards).filter(|_| within.is_some()));
                     Step::End(Ok(PlacedChunk::shards(cluster, self.chunk, shards.scheme(), holders.clone())))
                 }
                 (Some(placement::Outcome::Copies), None) => Step::End(Err(Failure::NotTried)),
                 (Some(placement::Outcome::Copies), Some(within)) => {
                     let left = within.min(PLACEMENT_DEADLINE).saturating_sub(now.since(shards.progressed()));
                     let late = shards.stragglers().to_vec();
+                    let skipped = LinkEvent::ShardSkipped(self.terms.leaf_size.unwrap_or(0));
+                    self.events.extend(self.skipped.iter().map(|peer| (*peer, skipped)));
+                    self.events.extend(shard_events(shards));
                     self.terms.within = Some(left.max(FALLBACK_WITHIN.min(within)));
                     // The time that the shards took was no stall of the upload.
                     (self.stage, self.progressed) = (Stage::BeforeCopies, Some(now));
@@ -200,9 +245,20 @@ impl ChunkWrite {
             }
             Stage::Copies(copies) => match copies.outcome() {
                 None => Step::Wait(copies.poll_timeout()),
-                Some(outcome) => Step::End(self.result(outcome.clone())),
+                Some(outcome) => {
+                    if matches!(outcome, quorum::Outcome::Done { .. }) {
+                        let late = copies.timed_out().filter(|node| *node != cluster.me);
+                        self.events.extend(late.map(|peer| (peer, LinkEvent::CopyTimedOut)));
+                    }
+                    Step::End(self.result(outcome.clone()))
+                }
             },
         }
+    }
+
+    /// The next event to record on the link to a peer. Take them after each [`ChunkWrite::poll`].
+    pub fn poll_event(&mut self) -> Option<(NodeId, LinkEvent)> {
+        self.events.pop_front()
     }
 
     pub fn handle_answer(&mut self, now: Instant, node: NodeId, request: Request, answer: Answer) {
@@ -248,10 +304,29 @@ impl ChunkWrite {
         if let Stage::Copies(copies) = &self.stage { copies.stragglers_due() } else { None }
     }
 
+    /// Does not ask the owners for a shard that are unfit or slow. The chunk then becomes copies, unless it is a hit.
+    fn leave_out_sick_owners(&mut self, cluster: &Cluster<'_>) {
+        let (Stage::Shards(shards), Some(_)) = (&mut self.stage, self.terms.within) else { return };
+        let now = cluster.now;
+        for peer in shards.peers() {
+            let link = (cluster.link)(peer);
+            // Late copies do not count: a write can do without a copy, so it gives up on one much sooner.
+            let is_slow = !cluster.view.fitness(&peer).is_fit() || link.is_left_out_of_stripes(now);
+            match cluster.responsiveness(peer) {
+                Responsiveness::Unreached => {}
+                _ if self.terms.durability == Durability::All => continue,
+                Responsiveness::Unfit => {}
+                _ if is_slow && link.may_skip_shard(now) => self.skipped.push(peer),
+                _ => continue,
+            }
+            shards.handle_failure(now, peer);
+        }
+    }
+
     fn sample_links(&mut self, cluster: &Cluster<'_>) {
         if let (Stage::Shards(shards), Some(_)) = (&mut self.stage, self.terms.within) {
             for peer in shards.peers() {
-                shards.handle_link(cluster.now, peer, &(cluster.link)(peer));
+                shards.handle_link(peer, &(cluster.link)(peer));
             }
         }
     }
@@ -265,7 +340,7 @@ impl ChunkWrite {
             Stage::BeforeCopies => None,
             Stage::Copies(copies) => {
                 let node = copies.poll_transmit()?;
-                if node != cluster.me && (cluster.link)(node).is_lagging(cluster.now) {
+                if cluster.responsiveness(node) != Responsiveness::Prompt {
                     copies.handle_lagging(node);
                 }
                 Some((node, Request::Store(None)))
@@ -281,12 +356,22 @@ impl ChunkWrite {
             ..quorum::Config::of(self.terms.durability, cluster.roster?, cluster.view)
         };
         let owners = cluster.owners(self.chunk);
-        let candidates = match cluster.sole_holder() {
+        let mut candidates = match cluster.sole_holder() {
             Some(holder) if cluster.is_reachable(holder) => vec![holder],
             Some(_) => Vec::new(),
             None => quorum::candidates(cluster.view, self.chunk.key(), config.wanted, &owners),
         };
-        Some(quorum::Placement::new(cluster.now, config, candidates, owners, self.me))
+        if config.durability == Durability::All {
+            // No other node may take the place of an owner.
+            candidates.truncate(config.wanted);
+        }
+        candidates.retain(|node| cluster.responsiveness(*node) != Responsiveness::Unreached);
+        let is_avoided = |node: &NodeId| {
+            config.durability == Durability::Quorum
+                && (cluster.responsiveness(*node) == Responsiveness::Unfit || self.skipped.contains(node))
+        };
+        let (reserve, preference): (Vec<NodeId>, Vec<NodeId>) = candidates.into_iter().partition(is_avoided);
+        Some(quorum::Placement::with_reserve(cluster.now, config, preference, reserve, owners, self.me))
     }
 
     fn result(&self, outcome: quorum::Outcome) -> Result<PlacedChunk, Failure> {
@@ -303,6 +388,13 @@ impl ChunkWrite {
         }
     }
 }
+
+fn shard_events(shards: &placement::Placement) -> impl Iterator<Item = (NodeId, LinkEvent)> {
+    shards.punctuality().iter().map(|&(peer, in_time)| (peer, LinkEvent::Shard { in_time }))
+}
+
+#[cfg(test)]
+mod sick_owners;
 
 #[cfg(test)]
 mod tests {

@@ -25,8 +25,7 @@ pub(super) enum Reply {
 impl Chunks {
     pub(super) async fn fetch_local(&self, id: ChunkId, part: Option<Part>) -> Reply {
         let store = &self.handles.store;
-        // `fetch_leaf` has tried to read the part of a copy already.
-        if let Some(Part { size, skip, take }) = part.filter(|_| id.shard().is_some())
+        if let Some(Part { size, skip, take }) = part
             && let Some(pieces) = store.chunks().read_part(id, size, skip..skip + take).await
         {
             return Reply::Part(vec![LeafBytes::Pieces(pieces)]);

@@ -13,6 +13,7 @@ use kepler_chunks::retrieval;
 use kepler_chunks::retrieval::Holder;
 use kepler_store::{DatabaseError, ReadError};
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Responsiveness;
 use kepler_types::link::HEDGE_AFTER;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Shard;
@@ -102,11 +103,15 @@ impl Chunks {
     }
 
     /// Looks up a chunk for a reader, and with it those that the reader wants next. Once the chunk is readable, silent members
-    /// are waited for only briefly.
+    /// are waited for only briefly, and sick ones not at all.
     pub(super) async fn look_up(&self, id: ChunkId, following: &[ChunkId]) -> Lookup {
         let ids = &[&[id][..], following].concat();
         let ask = |node: NodeId| async move { (node, self.list_at(node, ids).await) };
-        let mut answers: FuturesUnordered<_> = self.peers().into_iter().chain([self.me()]).map(ask).collect();
+        let mut awaited: Vec<NodeId> = self.peers().into_iter().chain([self.me()]).collect();
+        let mut answers: FuturesUnordered<_> = awaited.iter().copied().map(ask).collect();
+        self.with_cluster(|cluster| {
+            awaited.retain(|node| cluster.responsiveness(*node) == Responsiveness::Prompt)
+        });
         let mut found = vec![Vec::new(); ids.len()];
         let mut is_complete = true;
         let mut due = None;
@@ -118,7 +123,11 @@ impl Chunks {
             let Some((node, listing)) = next else { break };
             is_complete &= listing.is_some();
             add(&mut found, node, listing.unwrap_or_default());
+            awaited.retain(|other| *other != node);
             if retrieval::is_readable(&found[0]) {
+                if awaited.is_empty() {
+                    break;
+                }
                 due.get_or_insert_with(|| tokio::time::Instant::now() + HEDGE_AFTER);
             }
         }

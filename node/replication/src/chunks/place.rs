@@ -147,7 +147,11 @@ impl ActiveWrite<'_> {
     async fn run(mut self) -> Result<PlacedChunk, PlaceError> {
         let chunks = self.chunks;
         loop {
-            match chunks.with_cluster(|cluster| self.machine.poll(cluster)) {
+            let step = chunks.with_cluster(|cluster| self.machine.poll(cluster));
+            while let Some((peer, event)) = self.machine.poll_event() {
+                chunks.handles.swarm.links().to(peer).record(|link, now| event.record(link, now));
+            }
+            match step {
                 Step::Send(requests) => self.send(requests).await?,
                 Step::FallBack(late) => self.fall_back(late),
                 Step::Wait(due) => {
@@ -290,7 +294,7 @@ impl ActiveWrite<'_> {
     }
 
     /// Lets copies to stragglers go on, as far as memory allows, so that the queue need not send their bytes again. If no
-    /// byte was sent yet they are left to the queue. A copy that ends after `due` counts against its peer.
+    /// byte was sent yet they are left to the queue. A copy that ends after `due`, or stalls, counts against its peer.
     fn finish_stragglers(self) {
         let Self { chunks, mut work, mut pending, .. } = self;
         let (Source::Chunk(chunk), Some(due)) = (self.source, self.machine.stragglers_due()) else { return };
@@ -310,7 +314,7 @@ impl ActiveWrite<'_> {
             let _share = share;
             let finishing = async {
                 while let Some((node, _, result)) = work.next().await {
-                    if matches!(result, Ok(Answer::Stored)) && pending.contains_key(&node) {
+                    if pending.remove(&node).is_some() && matches!(result, Ok(Answer::Stored)) {
                         swarm.links().to(node).record(|link, now| link.handle_copy(now, now <= due));
                     }
                 }
@@ -319,6 +323,9 @@ impl ActiveWrite<'_> {
                 () = finishing => {}
                 _ = join_all(begun.iter().map(|link| link.stalled(STRAGGLER_STALL))) => {}
                 () = stop.cancelled() => {}
+            }
+            for peer in pending.into_keys() {
+                swarm.links().to(peer).record(|link, now| link.handle_copy(now, false));
             }
         });
     }

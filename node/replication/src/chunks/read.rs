@@ -11,7 +11,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_chunks::coding::codec;
 use kepler_chunks::retrieval::{
-    Answer, Holder, ReadTarget, Request, Retrieval, Step, lacks_shards, piece_bytes,
+    AVOID_LATE_DISK_FOR, Answer, Holder, LOCAL_HEDGE_AFTER, ReadTarget, Request, Retrieval, Step,
+    lacks_shards, piece_bytes,
 };
 use kepler_chunks::throttle::Pace;
 use kepler_chunks::upload::OwedCopy;
@@ -39,6 +40,8 @@ struct Options<'a> {
     following: &'a [ChunkId],
     /// The pace of background traffic.
     pace: Option<Pace>,
+    /// Whether this node's copy was not tried to the end, because its disk is late.
+    avoids_own_disk: bool,
 }
 
 enum Event {
@@ -81,10 +84,11 @@ impl Chunks {
         reader: Option<Dot>,
     ) -> Result<Chunk, Unavailable> {
         self.handles.swarm.throttle().serves_client();
-        if let Ok(chunk) = self.handles.store.chunks().read(id).await {
-            return Ok(chunk);
-        }
-        let options = Options { size, reader, ..Options::default() };
+        let avoids_own_disk = match self.unless_disk_is_late(self.handles.store.chunks().read(id)).await {
+            Some(Ok(chunk)) => return Ok(chunk),
+            tried => tried.is_none(),
+        };
+        let options = Options { size, reader, avoids_own_disk, ..Options::default() };
         self.read(id, self.located(id), options).await.map(RetrievedLeaf::into_whole)
     }
 
@@ -100,11 +104,14 @@ impl Chunks {
         following: &[ChunkId],
     ) -> Result<RetrievedLeaf, Unavailable> {
         let LeafRead { id, size, skip, take, .. } = *leaf;
-        if let Some(pieces) = self.handles.store.chunks().read_part(id, size, skip..skip + take).await {
-            return Ok(RetrievedLeaf::Parts(vec![LeafBytes::Pieces(pieces)]));
-        }
+        let local = self.handles.store.chunks().read_part(id, size, skip..skip + take);
+        let avoids_own_disk = match self.unless_disk_is_late(local).await {
+            Some(Some(pieces)) => return Ok(RetrievedLeaf::Parts(vec![LeafBytes::Pieces(pieces)])),
+            tried => tried.is_none(),
+        };
         let part = Some(skip..skip + take);
-        let options = Options { size: Some(size), part, reader: Some(reader), following, pace: None };
+        let options =
+            Options { size: Some(size), part, reader: Some(reader), following, pace: None, avoids_own_disk };
         self.read(id, self.located(id), options).await
     }
 
@@ -112,7 +119,8 @@ impl Chunks {
     pub async fn read_small_leaf(&self, leaf: &LeafRead) -> Option<Vec<u8>> {
         let LeafRead { id, size, skip, take, .. } = *leaf;
         self.handles.swarm.throttle().serves_client();
-        let pieces = self.handles.store.chunks().read_part(id, size, skip..skip + take).await?;
+        let local = self.handles.store.chunks().read_part(id, size, skip..skip + take);
+        let pieces = self.unless_disk_is_late(local).await??;
         let [bytes]: [Vec<u8>; 1] = pieces.try_into().ok()?;
         Some(bytes)
     }
@@ -124,6 +132,22 @@ impl Chunks {
     pub async fn gather(&self, id: ChunkId, known: Vec<Holder>, pace: Pace) -> Result<Chunk, Unavailable> {
         let options = Options { pace: Some(pace), ..Options::default() };
         self.read(id.whole(), known, options).await.map(RetrievedLeaf::into_whole)
+    }
+
+    /// Runs a read of this node's disk; `None` if that is late, or was a moment ago. A node without peers waits for its disk.
+    async fn unless_disk_is_late<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+        if self.handles.view.borrow().ring().len() < 2 {
+            return Some(read.await);
+        }
+        let late_at = *self.shared.disk_late_at.lock();
+        if late_at.is_some_and(|at| self.handles.store.now().since(at) < AVOID_LATE_DISK_FOR) {
+            return None;
+        }
+        tokio::time::timeout(LOCAL_HEDGE_AFTER, read).await.inspect_err(|_| self.note_late_disk()).ok()
+    }
+
+    fn note_late_disk(&self) {
+        *self.shared.disk_late_at.lock() = Some(self.handles.store.now());
     }
 
     /// The future is boxed, or every read of a local copy would carry its kilobytes along.
@@ -139,7 +163,10 @@ impl Chunks {
         });
         let wanted =
             ReadTarget { chunk: id, size, part: options.part.clone(), is_background: options.pace.is_some() };
-        let machine = self.with_cluster(|cluster| Retrieval::new(cluster, wanted, known));
+        let mut machine = self.with_cluster(|cluster| Retrieval::new(cluster, wanted, known));
+        if options.avoids_own_disk {
+            machine.avoid_own_disk();
+        }
         let (work, replies, suspects, replaces_copy) = Default::default();
         ActiveRead { chunks: self, id, options, machine, work, replies, suspects, replaces_copy }
             .run()
@@ -190,8 +217,12 @@ impl ActiveRead<'_> {
                 nowhere: chunks.with_cluster(|cluster| self.machine.is_nowhere(cluster)),
             });
         };
-        for peer in self.machine.overtaken().filter(|node| *node != chunks.me()) {
-            chunks.handles.swarm.links().to(peer).record(Link::handle_failed_read);
+        for node in self.machine.overtaken() {
+            if node == chunks.me() {
+                chunks.note_late_disk();
+            } else {
+                chunks.handles.swarm.links().to(node).record(Link::handle_failed_read);
+            }
         }
         self.work.clear();
         self.repair(&retrieved).await;
@@ -221,7 +252,9 @@ impl ActiveRead<'_> {
         let pace = self.options.pace;
         let part = request.part.map(|part| Part { size: piece_bytes(shard, size), skip: part.start, take });
         if node == chunks.me() {
-            let fetching = chunks.fetch_local(piece, part);
+            // Otherwise `fetch_leaf` has tried to read the part of a copy already.
+            let is_untried = shard.is_some() || self.options.avoids_own_disk;
+            let fetching = chunks.fetch_local(piece, if is_untried { part } else { None });
             return self.work.push(fetching.map(move |reply| Event::Replied(number, reply)).boxed());
         }
         let link = chunks.handles.swarm.links().to(node);

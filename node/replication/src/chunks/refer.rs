@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream};
 use kepler_api::Durability;
 use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_chunks::coding::is_codable;
-use kepler_chunks::reference::{Attempt, ReferencedPieces};
+use kepler_chunks::reference::{Attempt, ReferencedPieces, left_out};
 use kepler_chunks::replicator::SendOutcome;
 use kepler_net::swarm::MAX_REFERENCES;
 use kepler_types::chunk::{ChunkId, SMALL_BYTES};
@@ -38,22 +38,41 @@ impl Chunks {
         durability: Durability,
     ) -> Vec<Option<PlacedChunk>> {
         let mut placed = vec![None; leaves.len()];
-        let mut silent = BTreeSet::new();
-        self.try_all_forms(leaves, &mut placed, dot, durability, &mut silent).await;
-        let open = leaves.iter().zip(&placed).filter(|(_, placed)| placed.is_none());
+        let mut failed = BTreeSet::new();
+        for left_out in self.with_cluster(|cluster| left_out(cluster, durability)) {
+            let mut silent = &failed | &left_out;
+            self.refer_open(leaves, &mut placed, dot, durability, &mut silent).await;
+            if placed.iter().all(Option::is_some) {
+                break;
+            }
+            failed = &silent - &left_out;
+        }
+        placed
+    }
+
+    /// One pass for the chunks that are not `placed` yet, without the `silent` nodes.
+    async fn refer_open(
+        &self,
+        leaves: &[(ChunkId, usize)],
+        placed: &mut [Option<PlacedChunk>],
+        dot: Dot,
+        durability: Durability,
+        silent: &mut BTreeSet<NodeId>,
+    ) {
+        self.try_all_forms(leaves, placed, dot, durability, silent).await;
+        let open = leaves.iter().zip(&*placed).filter(|(_, placed)| placed.is_none());
         let open: Vec<(ChunkId, usize)> = open.map(|(leaf, _)| *leaf).collect();
         if open.is_empty() || durability == Durability::Fast {
-            return placed;
+            return;
         }
         // A piece that was not verified lately takes no reference. Hashing it where it is costs less than sending it.
         let mut holders = self.targets_of_all_forms(&open, durability);
         holders.retain(|node| !silent.contains(node));
         if join_all(holders.into_iter().map(|node| self.hash_at(node, &open))).await.contains(&true) {
-            Box::pin(self.try_all_forms(leaves, &mut placed, dot, durability, &mut silent)).await;
+            Box::pin(self.try_all_forms(leaves, placed, dot, durability, silent)).await;
             let now = self.handles.store.now();
             placed.iter_mut().flatten().for_each(|placed| placed.progressed = Some(now));
         }
-        placed
     }
 
     fn targets_of_all_forms(&self, leaves: &[(ChunkId, usize)], durability: Durability) -> BTreeSet<NodeId> {
@@ -151,9 +170,18 @@ impl Chunks {
             }
         }
         let asking = asked.into_iter().map(async |(node, places)| {
-            let referring =
-                self.refer_at(node, places.iter().map(|at| ids[*at]).collect(), attempt.scheme(), dot);
-            (node, places, if silent.contains(&node) { None } else { referring.await })
+            if silent.contains(&node) {
+                return (node, places, None);
+            }
+            let links = self.handles.swarm.links();
+            let asked = links.now();
+            let pieces =
+                self.refer_at(node, places.iter().map(|at| ids[*at]).collect(), attempt.scheme(), dot).await;
+            let has_timed_out = pieces.is_none() && links.now().since(asked) > self.shared.ack_grace;
+            if has_timed_out && node != self.me() {
+                links.to(node).record(|link, now| link.handle_copy(now, false));
+            }
+            (node, places, pieces)
         });
         let answers = join_all(asking).await;
         let mut referred = vec![Vec::new(); ids.len()];

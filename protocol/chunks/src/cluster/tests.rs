@@ -3,6 +3,7 @@
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_testkit::samples::member;
 use kepler_types::chunk::Codec;
+use kepler_types::fitness::Fitness;
 use kepler_types::identity::{ClusterId, DatabaseId};
 
 use super::*;
@@ -44,6 +45,11 @@ impl Members {
         gossiped.iter_mut().for_each(|member| member.metadata.key = [0; 32]);
         gossiped[0].metadata.level = level;
         Self { view: View::new(1 << 30, gossiped), ..self }
+    }
+
+    /// The same members, of which the one with this index says so of itself.
+    pub(crate) fn ailing(self, index: usize, fitness: Fitness) -> Self {
+        Self { view: self.view.with_fitness([(node(index), fitness)]), ..self }
     }
 
     /// The cluster at time zero, with no link measured.

@@ -34,6 +34,10 @@ const LONG_STALL: Duration = Duration::from_secs(5);
 /// How many times slower than the others an owner may be and still set the pace of the write.
 const TOLERATED_SLOWDOWN: u32 = 10;
 
+/// A shard is slow if it takes so many times as long as the others, and at least this much longer. Later writes leave out an
+/// owner whose shards keep being slow. That costs less than a fallback in the middle, so it needs less proof.
+const SLOW_SHARD: (u32, Duration) = (5, Duration::from_millis(500));
+
 /// What to send to an owner, which may be this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transmit {
@@ -73,6 +77,8 @@ pub struct Placement {
     readable_at: Option<Instant>,
     progressed: Instant,
     stragglers: Vec<NodeId>,
+    /// Whether each peer that has stored a shard or timed out was in time.
+    punctuality: Vec<(NodeId, bool)>,
     transmits: VecDeque<(NodeId, Transmit)>,
     outcome: Option<Outcome>,
 }
@@ -117,6 +123,7 @@ impl Placement {
             readable_at: None,
             progressed: now,
             stragglers: Vec::new(),
+            punctuality: Vec::new(),
             transmits: owners.iter().map(|owner| (*owner, Transmit::Refer)).collect(),
             layout: Layout { redundancy: Redundancy::Coded(scheme), owners, wanted: scheme.width() },
             outcome: None,
@@ -148,7 +155,12 @@ impl Placement {
 
     /// Records that an owner has synced its shard to disk.
     pub fn handle_ack(&mut self, now: Instant, node: NodeId) {
-        if self.is_sending && self.open.remove(&node).is_some() {
+        if self.is_sending
+            && let Some(awaited) = self.open.remove(&node)
+        {
+            if node != self.me {
+                self.punctuality.push((node, self.becomes_slow(&awaited).is_none_or(|at| now <= at)));
+            }
             self.progressed = now;
             self.stored.push(node);
             if self.stored.len() == self.scheme.data() {
@@ -177,7 +189,7 @@ impl Placement {
 
     /// Updates the link to one of [`Placement::peers`]. Report each before the first transmit and before
     /// [`Placement::handle_timeout`]. Any chunk that moves on the link is progress, because the request queues behind it.
-    pub fn handle_link(&mut self, now: Instant, node: NodeId, link: &Link) {
+    pub fn handle_link(&mut self, node: NodeId, link: &Link) {
         self.links.insert(node, *link);
         let half = link.half(Direction::Send);
         if let Some(awaited) = self.open.get_mut(&node) {
@@ -186,9 +198,6 @@ impl Placement {
         if let Some(at) = half.moved {
             self.handle_progress(at, node);
         }
-        if !self.is_sending && link.is_left_out_of_stripes(now) {
-            self.handle_failure(now, node);
-        }
     }
 
     /// Fails the requests whose deadlines have passed.
@@ -196,8 +205,10 @@ impl Placement {
         let overdue: Vec<NodeId> =
             self.deadlines().filter(|(_, due)| *due <= now).map(|(node, _)| node).collect();
         for node in overdue {
-            if self.readable_at.is_some() && node != self.me {
-                self.stragglers.push(node);
+            match self.readable_at {
+                _ if node == self.me => {}
+                Some(_) => self.stragglers.push(node),
+                None => self.punctuality.push((node, false)),
             }
             self.handle_failure(now, node);
         }
@@ -217,6 +228,12 @@ impl Placement {
     /// that the next chunks do not wait for them.
     pub fn stragglers(&self) -> &[NodeId] {
         &self.stragglers
+    }
+
+    /// For the other peers that have stored a shard or timed out, whether they were in time. Report that to
+    /// [`Link::handle_shard`].
+    pub fn punctuality(&self) -> &[(NodeId, bool)] {
+        &self.punctuality
     }
 
     /// When a request last made progress.
@@ -245,9 +262,18 @@ impl Placement {
     /// shards would not do: the queue forms on the slowest link, however little slower that is.
     fn falls_behind(&self, node: NodeId, awaited: &PendingRequest) -> Option<Instant> {
         let readable_at = self.readable_at.filter(|_| node != self.me)?;
+        Some(readable_at + self.patience(node, awaited) + self.others_need(awaited)? * TOLERATED_SLOWDOWN)
+    }
+
+    /// When a peer's shard counts as slow, by the same measure.
+    fn becomes_slow(&self, awaited: &PendingRequest) -> Option<Instant> {
+        let (slowdown, least) = SLOW_SHARD;
+        Some(self.readable_at? + least.max(self.others_need(awaited)? * slowdown))
+    }
+
+    fn others_need(&self, awaited: &PendingRequest) -> Option<Duration> {
         let needs = |other: &NodeId| self.links.get(other)?.send_time(awaited.backlog);
-        let others_need = self.stored.iter().filter_map(needs).max()?;
-        Some(readable_at + self.patience(node, awaited) + others_need * TOLERATED_SLOWDOWN)
+        self.stored.iter().filter_map(needs).max()
     }
 
     fn decide(&mut self, now: Instant) {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use kepler_types::fitness::Responsiveness;
 use kepler_types::link::Direction::Receive;
 use kepler_types::link::HEDGE_AFTER;
 use kepler_types::shard::{Redundancy, Shard};
@@ -22,6 +23,9 @@ const PARITY_MUST_SAVE: Duration = Duration::from_millis(50);
 
 /// What asking a suspect costs: it is probably gone.
 const SUSPECT_COST: Duration = Duration::from_secs(60);
+
+/// What asking a node costs whose disk may hang.
+const HUNG_COST: Duration = Duration::from_secs(30);
 
 /// A link that has delivered nothing for this long may have become faster.
 const REMEASURE_AFTER: Duration = Duration::from_secs(600);
@@ -128,6 +132,9 @@ impl Retrieval {
         let (node, shard) = request.holder;
         let bytes = request.bytes(self.wanted.size);
         let is_parity = shard.is_some_and(|shard| shard.index() >= shard.scheme().data());
+        if node == cluster.me && self.avoids_own_disk {
+            return HUNG_COST;
+        }
         if node == cluster.me {
             // Background work is throttled, so it prefers any local piece.
             let decoded = if is_parity && !self.wanted.is_background { bytes } else { 0 };
@@ -139,7 +146,14 @@ impl Retrieval {
             link.rate(Receive).and(half.moved).is_some_and(|at| cluster.now.since(at) < REMEASURE_AFTER);
         // One data shard at a time counts as a single byte on an unmeasured link, which would else never be tried.
         let is_trial = shard.is_some() && !is_parity && !is_measured && half.queued == 0;
-        link.read_time(cluster.now, if is_trial { 1 } else { bytes })
+        let sickness = match cluster.responsiveness(node) {
+            Responsiveness::Prompt => Duration::ZERO,
+            Responsiveness::Late => HEDGE_AFTER,
+            Responsiveness::Unfit => HUNG_COST,
+            Responsiveness::Unreached => SUSPECT_COST,
+        };
+        sickness
+            + link.read_time(cluster.now, if is_trial { 1 } else { bytes })
             + if is_parity { PARITY_MUST_SAVE } else { Duration::ZERO }
             + if cluster.is_suspect(node) { SUSPECT_COST } else { Duration::ZERO }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use kepler_types::fitness::Fitness;
 use kepler_types::link::Link;
 use kepler_types::view::State;
 
@@ -235,5 +236,21 @@ fn a_shard_that_spoils_the_decoding_is_left_out() {
             read.handle_undecodable(scheme);
         };
         assert_eq!(is_read, wrong.len() == 1, "{wrong:?}");
+    }
+}
+
+#[test]
+fn a_sick_holder_and_a_late_own_disk_are_asked_only_if_no_other_holder_is_left() {
+    let members = Members::new(&[State::Alive; 3], None).ailing(1, Fitness::HungDisk);
+    let cluster = members.seen_by(node(0));
+    for (holders, avoids_own_disk, expected) in
+        [(&[1, 0, 2][..], false, 0), (&[1, 0, 2], true, 2), (&[0], true, 0), (&[1], false, 1)]
+    {
+        let holders = holders.iter().map(|index| (node(*index), None)).collect();
+        let mut read = Retrieval::new(&cluster, wanted(None), holders);
+        if avoids_own_disk {
+            read.avoid_own_disk();
+        }
+        assert_eq!(asks(&mut read, &cluster), [node(expected)].into());
     }
 }

@@ -118,7 +118,7 @@ fn a_slow_owner_is_waited_for_and_a_stalled_one_is_not() {
         for _ in 0..100 {
             link.half_mut(Direction::Send).moved = Some(now);
             now += patience - TICK;
-            placement.handle_link(now, sent[0].0, &link);
+            placement.handle_link(sent[0].0, &link);
             placement.handle_timeout(now);
         }
         assert_eq!((placement.outcome(), placement.poll_timeout()), (None, Some(now + TICK)));
@@ -150,27 +150,6 @@ fn a_suspect_is_asked_with_less_patience_and_gets_its_shard_if_it_answers() {
     hold_nothing(&mut placement, NOW, &[2]);
     assert_eq!(std::iter::from_fn(|| placement.poll_transmit()).count(), 3);
     assert_eq!((placement.outcome(), placement.poll_timeout()), (None, Some(NOW + STALL)));
-}
-
-#[test]
-fn a_late_shard_leaves_its_owner_out_for_a_while_and_late_copies_do_not() {
-    let is_asked = |link: &Link, now: Instant| {
-        let mut placement = at_home(now, State::Alive);
-        placement.handle_link(now, node(2), link);
-        std::iter::from_fn(|| placement.poll_transmit()).any(|(owner, _)| owner == node(2))
-    };
-    let (mut link, mut now) = (link(40), NOW);
-    while !link.is_lagging(now) {
-        now += STALL;
-        link.handle_copy(now, false);
-    }
-    assert!(is_asked(&link, now));
-    link.handle_late_shard(now);
-    link.handle_copy(now + STALL, false);
-    assert!(!is_asked(&link, now + STALL));
-    assert!(is_asked(&link, now + Duration::from_secs(60)), "late copies do not prolong it");
-    link.handle_copy(now + STALL, true);
-    assert!(is_asked(&link, now + STALL));
 }
 
 /// Uploads 30 chunks, `depth` at a time, over links to n1 and n2 with these bytes a second. The shards on a link share it
@@ -205,7 +184,7 @@ fn upload(rates: [u64; 2], round_trip_ms: u64, depth: usize) -> Option<Vec<NodeI
                     placement.handle_ack(now, node(at + 1));
                 }
             }
-            writes.iter_mut().for_each(|(placement, _)| placement.handle_link(now, node(at + 1), link));
+            writes.iter_mut().for_each(|(placement, _)| placement.handle_link(node(at + 1), link));
         }
         for (placement, _) in &mut writes {
             placement.handle_timeout(now);
