@@ -42,6 +42,7 @@ use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, RosterStatus, replicator};
+use kepler_types::fitness::Fitness;
 use kepler_types::invitation::host_and_port;
 use kepler_types::node_id::NodeId;
 use kepler_types::time;
@@ -375,6 +376,11 @@ impl Cluster {
         standing.map_err(|why| if wall_clock().is_unset() { CLOCK_UNSET.to_owned() } else { why })
     }
 
+    /// What this node says of itself.
+    pub fn fitness(&self) -> Fitness {
+        self.handles.fitness()
+    }
+
     /// Whether gossip shows a majority of the roster.
     pub(crate) fn reaches_majority(&self) -> bool {
         self.handles.reaches_majority()
@@ -529,6 +535,11 @@ impl Cluster {
         let others = answers.iter().filter(|answer| answer.health.answered).map(|answer| answer.health.node);
         let answered = others.chain([self.handles.me]).collect();
         match nodes.iter().find_map(|node| health::why_not_forgettable(&roster, &answered, node)) {
+            // The silent members are not lost, so their removal must not be proposed.
+            Some(_) if self.fitness() == Fitness::CutOff => Err(OperatorError::Conflict(
+                "this node hears the gossip of a majority, but cannot reach their transfer ports: check its firewall"
+                    .to_owned(),
+            )),
             Some(why) => Err(OperatorError::Conflict(why)),
             None => Ok(()),
         }

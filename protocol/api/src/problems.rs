@@ -222,6 +222,10 @@ kinds! {
     ONE_COPY = "one-copy";
     /// Members depend on one relay.
     SINGLE_RELAY = "single-relay";
+    /// Two running members cannot reach each other.
+    BROKEN_LINK = "broken-link";
+    /// All links of a member are much slower than those of the others.
+    SLOW_LINKS = "slow-links";
 
     /// A member has no room left.
     FULL = "full";

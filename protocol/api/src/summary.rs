@@ -192,6 +192,8 @@ pub enum MachineState {
     Leaving,
     /// Its node was stopped on request, and has said so.
     SwitchedOff,
+    /// It runs, but its disk does not answer, or it cannot reach the others.
+    Unfit,
     /// It has crashed, lost power or lost its network. A stopped node of release 0.3.0 looks the same.
     #[serde(other)]
     Unreachable,

@@ -12,7 +12,7 @@
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
 //!
 //! A member counts as up if it answered the health query, whatever its state in the view. A client's request would see the
-//! same.
+//! same. Only an unfit member counts as absent although it answers.
 
 mod awaited;
 mod background;
@@ -20,6 +20,7 @@ mod commands;
 mod copies;
 mod disks;
 mod filling;
+mod fitness;
 mod hosts;
 mod lost_majority;
 mod margin;
@@ -95,6 +96,8 @@ pub fn successors(roster: Option<&Roster>, view: &View) -> BTreeSet<NodeId> {
 /// Aggregates the members' reports into the health of the cluster.
 pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     let mut findings = Findings::default();
+    let is_isolated = fitness::is_isolated(&facts, &nodes);
+    fitness::count_unfit_as_absent(&facts, &mut nodes);
     let sum = |count: fn(&NodeHealth) -> u64| nodes.iter().map(count).fold(0_u64, u64::saturating_add);
     let owners = facts.roster.map_or(1, Roster::copies);
     let (missing, fetching) = count_lost(&nodes, owners);
@@ -131,8 +134,11 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     }
     findings.extend(hosts::clock_jumps(facts.conditions));
     findings.extend(hosts::new_cluster_settings(facts.conditions));
-    // A node that its own clock cuts off knows nothing about the others, and must not blame them.
-    if !hosts::is_cut_off(&nodes) {
+    // A node that its own links or clock cut off knows nothing about the others, and must not blame them.
+    if is_isolated {
+        findings.push(fitness::isolation());
+        report_presence(&facts, &nodes, &mut findings);
+    } else if !hosts::is_cut_off(&nodes) {
         report_chunks(&facts, &health, &nodes, &mut findings);
         health.margin = margin::report(&facts, &health, &nodes, &mut findings);
         health.may_have_damage = may_have_damage(&facts, &health, &nodes);
@@ -145,6 +151,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         network::report(&facts, &nodes, health.missing > 0, &mut findings);
         awaited::report(&mut health, &mut nodes, &mut findings);
     }
+    fitness::report(&facts, &nodes, is_isolated, &mut findings);
     background::report(&nodes, &mut findings);
     health.add_problems(findings);
     Health { nodes, host_findings, ..health }
@@ -356,12 +363,7 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
             verb(silent.len() as u64, "has", "have"),
             listed(&silent),
         );
-        let remedy = format!(
-            "Start one, first any that others are reached through: members behind a NAT may be running and only lack \
-             their relay. Only if their disks are permanently lost, run: kepler cluster forget --lost {}",
-            silent.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
-        );
-        findings.push(no_majority(text).remedy(remedy));
+        findings.push(no_majority(text).remedy(way_to_majority(facts, members, &silent)));
     }
     let mut voteless = silent.clone();
     let joins = |id: &&NodeId| facts.states.get(id) == Some(&State::Joining);
@@ -385,6 +387,23 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
         }
     }
     copies::report(facts, roster, &silent, findings);
+}
+
+/// A member whose gossip arrives is not lost, so it is never proposed for removal.
+fn way_to_majority(facts: &Facts<'_>, members: usize, silent: &BTreeSet<NodeId>) -> String {
+    let (heard, gone): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
+        silent.iter().partition(|node| fitness::is_heard(facts, **node));
+    if members - gone.len() > members / 2 {
+        return format!(
+            "Check the network of this machine, and then {}, whose gossip arrives",
+            listed(&heard)
+        );
+    }
+    format!(
+        "Start one, first any that others are reached through: members behind a NAT may be running and only lack \
+         their relay. Only if their disks are permanently lost, run: kepler cluster forget --lost {}",
+        gone.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
+    )
 }
 
 fn no_majority(text: String) -> HealthProblem {

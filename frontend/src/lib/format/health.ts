@@ -29,6 +29,7 @@ export const MACHINE_STYLES: Record<MachinePresence['state'], StateStyle> = {
 	starting: { word: 'starting', tone: 'info', icon: 'arrow' },
 	leaving: { word: 'leaving', tone: 'info', icon: 'wait' },
 	'switched-off': { word: 'switched off', tone: 'plain', icon: 'moon' },
+	unfit: { word: 'not working', tone: 'bad', icon: 'warn' },
 	unreachable: { word: 'unreachable', tone: 'bad', icon: 'cross' }
 };
 
@@ -41,10 +42,11 @@ const GOSSIP_STYLES: Record<MemberStatus, StateStyle> = {
 	left: { word: 'left', tone: 'plain', icon: 'minus' }
 };
 
-/** A machine's state in gossip. Only the summary's `machines` tell a clean stop from a failure. */
+/** A machine's state in gossip. Only the summary's `machines` tell a clean stop from a failure, and show an unfit machine. */
 export function memberStyle({ id, status }: { id: string; status: MemberStatus }, machines: MachinePresence[]): StateStyle {
 	const isAway = status === 'dead' || status === 'suspect';
 	if (isAway && machines.some((machine) => machine.id === id && machine.state === 'switched-off')) return MACHINE_STYLES['switched-off'];
+	if (status === 'alive' && machines.some((machine) => machine.id === id && machine.state === 'unfit')) return MACHINE_STYLES.unfit;
 	return GOSSIP_STYLES[status];
 }
 

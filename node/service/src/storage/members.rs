@@ -204,7 +204,7 @@ impl Members {
 
     /// The health of each of `nodes`, by id, completed by what gossip knows of them.
     pub async fn health(&self, nodes: BTreeSet<NodeId>, view: &View) -> Vec<NodeReport> {
-        let asking = futures::stream::iter(nodes).map(|node| self.health_of(node, view.member(&node)));
+        let asking = futures::stream::iter(nodes).map(|node| self.health_of(node, view));
         let mut answers: Vec<NodeReport> = asking.buffer_unordered(ASKED_AT_ONCE).collect().await;
         answers.sort_by_key(|report| report.health.node);
         answers
@@ -229,15 +229,20 @@ impl Members {
             if node == self.me {
                 return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
             }
+            if self.swarm.links().to(node).measured().is_unreached() {
+                return None;
+            }
             let answer = send_question(&self.swarm, node, Question::Health, ANSWER_WITHIN).await.ok()?;
             NodeReport::from_answer(&answer)
         })
     }
 
-    async fn health_of(&self, node: NodeId, member: Option<&Member>) -> NodeReport {
+    async fn health_of(&self, node: NodeId, view: &View) -> NodeReport {
+        let member = view.member(&node);
         let answer = self.ask_for_report(node).await;
         let answered = answer.is_some();
-        let NodeReport { health, condition } = answer.unwrap_or_else(|| NodeReport::silent(node));
+        let NodeReport { health, mut condition } = answer.unwrap_or_else(|| NodeReport::silent(node));
+        condition.fitness = view.fitness(&node);
         // The transport has proved which node answered, whatever the answer says.
         let mut health = NodeHealth { node, answered, ..health };
         if let Some(host) = &mut health.host {

@@ -200,6 +200,7 @@ impl Responder {
         health.relays =
             view.member(&self.me).into_iter().flat_map(|me| view.relays_of(me)).map(|m| m.id).collect();
         health.lagging = Vec::from_iter(self.swarm.links().lagging());
+        condition.unreached = self.swarm.links().unreached().into_iter().take(api::MAX_LISTED).collect();
         health.tasks = self.tasks.statuses();
         health.failing_alerts = self.failing_alerts.lock().clone();
         Some(NodeReport { health, condition })

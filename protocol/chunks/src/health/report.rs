@@ -1,8 +1,9 @@
 //! A member's answer to the health query. [`NodeHealth`] is frozen, so later facts travel beside it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api::{NodeHealth, SettingsSource, Waiting};
+use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
@@ -47,6 +48,13 @@ pub struct NodeCondition {
     /// The path of a copy of its database that has changes which it has not merged.
     #[n(10)]
     pub newer_database_copy: Option<String>,
+    /// The members that gossip, but do not answer its pings.
+    #[n(11)]
+    #[cbor(default, skip_if = "BTreeSet::is_empty")]
+    pub unreached: BTreeSet<NodeId>,
+    /// The asking node takes this from gossip, because an unfit member may not answer.
+    #[cbor(skip)]
+    pub fitness: Fitness,
 }
 
 impl NodeCondition {

@@ -7,9 +7,11 @@
 //! | `room` | How much room is left? |
 //! | `remedies` | What should I do? |
 //! | `machines` | which machines are away, for all of these |
+//! | `ailments` | the words for a machine that runs, but is slow or unfit |
 //!
 //! The summary says "safe" and "saving works" only where the members' reports show it. In doubt it says less.
 
+mod ailments;
 mod files;
 mod machines;
 mod remedies;

@@ -1,4 +1,5 @@
 mod commands;
+mod fitness;
 mod margin;
 mod problems;
 mod recovery;

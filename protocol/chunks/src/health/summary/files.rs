@@ -19,6 +19,9 @@ use crate::health::{filling, verb};
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
     let mut answer = match facts.roster {
+        Some(_) if machines.is_isolated => {
+            FilesAnswer::new(Unknown, Warn, format!("{} cannot check the files.", facts.me))
+        }
         Some(roster) => {
             out_of_reach(roster, machines, health).unwrap_or_else(|| by_margin(roster, machines, health))
         }

@@ -11,10 +11,10 @@ use kepler_types::view::State;
 use super::SummaryFacts;
 use crate::health::disks::is_missing;
 use crate::health::lost_majority::LostMajority;
-use crate::health::{successors, verb};
+use crate::health::{fitness, successors, verb};
 
 /// A sentence counts more machines than these, so that it fits into an alert.
-const MOST_NAMED: usize = 2;
+pub(super) const MOST_NAMED: usize = 2;
 
 /// With fewer bytes free on its disk, a database may fail its next commit.
 const DATABASE_ROOM: u64 = 16 << 20;
@@ -38,6 +38,8 @@ pub(super) struct Machines {
     pub with_missing_disk: BTreeSet<NodeId>,
     /// Set if machines were restored, and too few others are left to readmit them.
     pub lost_majority: Option<LostMajority>,
+    /// Whether this node's own links keep it from asking the others.
+    pub is_isolated: bool,
 }
 
 impl Machines {
@@ -53,7 +55,11 @@ impl Machines {
             health.problems.iter().filter(|problem| problem.kind == ProblemKind::WRITES_FAILING);
         let lost_majority = LostMajority::find(facts.roster, &health.nodes);
         Self {
-            all: health.nodes.iter().map(|node| presence(facts, node, lost_majority.as_ref())).collect(),
+            all: health
+                .nodes
+                .iter()
+                .map(|node| presence(facts, health, node, lost_majority.as_ref()))
+                .collect(),
             away: those(&|node| !node.answered),
             missing: &members - &present,
             voting: &members & &ready,
@@ -62,6 +68,9 @@ impl Machines {
             with_full_database: those(&|node| node.disks.iter().any(has_full_database)),
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
             lost_majority,
+            is_isolated: health.problems.iter().any(|problem| {
+                problem.kind == ProblemKind::NO_MAJORITY && problem.subject == fitness::ISOLATED
+            }),
         }
     }
 
@@ -122,9 +131,28 @@ fn is_ready(facts: &SummaryFacts<'_>, node: &NodeHealth) -> bool {
         && node.standing.as_ref().is_none_or(|standing| standing.waiting_for.is_none())
 }
 
-fn presence(facts: &SummaryFacts<'_>, node: &NodeHealth, lost: Option<&LostMajority>) -> MachinePresence {
+/// Whether a machine gossips, and health explains its silence by slowness or by a link.
+fn is_excused(facts: &SummaryFacts<'_>, health: &Health, node: &NodeHealth) -> bool {
     let id = node.node;
-    if !node.answered {
+    let is_blamed = health
+        .problems
+        .iter()
+        .any(|problem| problem.kind == ProblemKind::MEMBER_AWAY && problem.node == Some(id));
+    matches!(state_in_gossip(facts, node), Some(State::Alive | State::Joining | State::Leaving))
+        && !(is_blamed && facts.view.fitness(&id).is_fit())
+}
+
+fn presence(
+    facts: &SummaryFacts<'_>,
+    health: &Health,
+    node: &NodeHealth,
+    lost: Option<&LostMajority>,
+) -> MachinePresence {
+    let id = node.node;
+    if facts.view.fitness(&id).is_unfit() {
+        return MachinePresence::new(id, MachineState::Unfit, None);
+    }
+    if !node.answered && !is_excused(facts, health, node) {
         return match facts.clean_stops.get(&id) {
             Some(at) => MachinePresence::new(id, MachineState::SwitchedOff, Some(*at)),
             None => MachinePresence::new(id, MachineState::Unreachable, facts.last_heard.get(&id).copied()),

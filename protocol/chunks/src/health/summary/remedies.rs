@@ -8,11 +8,12 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
-use super::{SummaryFacts, room};
+use super::{SummaryFacts, ailments, room};
 use crate::health::lost_majority::LostMajority;
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
-    let mut remedies: Vec<Remedy> = machines.all.iter().filter_map(for_machine).collect();
+    let mut remedies = ailments::remedies(facts, machines);
+    remedies.extend(machines.all.iter().filter_map(for_machine));
     remedies.extend(machines.lost_majority.as_ref().and_then(|lost| readmit(lost, machines)));
     if machines.away.is_empty() {
         remedies.extend(facts.room_advice.map(regain_room));
@@ -121,6 +122,9 @@ fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
         let text =
             format!("Save the files without names from the disks of {subject}, or get them from a backup.");
         Remedy::new("export-unnamed", text).about(subject).command("kepler-node export --help")
+    } else if is(&[Kind::BROKEN_LINK]) {
+        let (one, other) = subject.split_once(':')?;
+        Remedy::new("check-network", format!("Check the network between {one} and {other}.")).about(subject)
     } else if is(&[Kind::BACKUP_LATE]) && !subject.is_empty() {
         let remedy = Remedy::new("run-backup", format!("Run the backup {subject}."));
         remedy.about(subject).command(format!("kepler backup run {subject}"))

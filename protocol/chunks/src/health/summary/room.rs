@@ -15,8 +15,11 @@ pub(super) fn is_short(Space { used, free }: Space) -> bool {
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswer {
     let is_complete = machines.missing.is_empty();
-    let meanwhile =
-        if is_complete { String::new() } else { format!(" while {} away", they_are(&machines.missing)) };
+    let meanwhile = if is_complete || machines.is_isolated {
+        String::new()
+    } else {
+        format!(" while {} away", they_are(&machines.missing))
+    };
     let free = |space: Space| format!("{} free for files{meanwhile}.", ByteSize(space.free));
     let space = if facts.shows_space { facts.space } else { None };
     let (mut tone, mut text) = match space {

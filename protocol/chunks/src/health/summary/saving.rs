@@ -7,8 +7,8 @@ use kepler_api::{Durability, Health, SavingAnswer, SavingState, SummaryTone};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::SummaryFacts;
 use super::machines::{Machines, named};
+use super::{SummaryFacts, ailments};
 use crate::health::{ALL_NAMES, hosts, names_without_majority};
 use crate::quorum;
 
@@ -21,15 +21,21 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         return SavingAnswer::new(Stopped, SummaryTone::Bad, text);
     }
     let (state, verdict) = match facts.roster {
+        Some(_) if machines.is_isolated && facts.view.fitness(&facts.me).is_unfit() => {
+            (Stopped, "Saving does not work on this machine.")
+        }
+        Some(_) if machines.is_isolated => (Limited, "Saving may fail on this machine."),
         Some(roster) => verdict(facts, roster, machines, health),
         None => (Stopped, "Saving does not work on this machine yet."),
     };
+    let mut sentences = ailments::sentences(facts, machines);
     let tone = match state {
-        Works if machines.away.is_empty() && machines.unwritable.is_empty() => SummaryTone::Good,
-        Works => SummaryTone::Warn,
+        Works if !machines.away.is_empty() || !machines.unwritable.is_empty() => SummaryTone::Warn,
+        Works if !sentences.is_empty() => SummaryTone::Note,
+        Works => SummaryTone::Good,
         _ => SummaryTone::Bad,
     };
-    let mut sentences = machines.absences(facts);
+    sentences.extend(machines.absences(facts));
     if !machines.unwritable.is_empty() {
         sentences.push(format!("{} cannot write to disk.", named(&machines.unwritable)));
     }
@@ -76,7 +82,7 @@ fn verdict(
         (Limited, "Saving may fail, because a system disk is full.")
     } else if blocked_by_absence > 0.0 {
         (Limited, "Some files cannot be saved, because too few machines are running.")
-    } else if !facts.is_ready {
+    } else if !facts.is_ready || facts.view.fitness(&facts.me).is_unfit() {
         (Limited, "Saving may fail, because this machine is not ready.")
     } else if blocked > 0.0 || with_room.iter().filter(is_on_ring).count() < needed {
         (Limited, "Saving may fail, because too few machines are ready.")

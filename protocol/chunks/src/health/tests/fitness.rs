@@ -1,0 +1,137 @@
+//! What the owner reads about machines that gossip, but do not work well.
+
+use kepler_api::{FilesState, MachineState, SavingState, SummaryReport, SummaryTone};
+use kepler_testkit::samples;
+use kepler_types::fitness::Fitness;
+use kepler_types::level;
+use kepler_types::time::UnixMillis;
+use kepler_types::view::Member;
+
+use super::*;
+
+/// Three machines that all gossip, as `n0` sees them.
+#[derive(Default)]
+struct Home {
+    ailing: Option<(&'static str, Fitness)>,
+    silent: &'static [&'static str],
+    /// Each machine with one that does not answer its pings.
+    unreached: &'static [(&'static str, &'static str)],
+}
+
+impl Home {
+    fn report(&self) -> SummaryReport {
+        let roster = roster(3, 3);
+        let members = roster.members.iter().map(|(id, entry)| Member {
+            id: *id,
+            state: State::Alive,
+            incarnation: 1,
+            metadata: samples::metadata(entry.key, level::CURRENT),
+        });
+        let view = View::new(1 << 30, members).with_fitness(self.ailing.map(|(node, it)| (id(node), it)));
+        let (nodes, conditions) = NodeReport::split(roster.members.keys().map(|node| {
+            let mut report = NodeReport::silent(*node);
+            if !self.silent.contains(&node.as_str()) {
+                report.health = NodeHealth::idle(*node);
+                let unreached = self.unreached.iter().filter(|(from, _)| *from == node.as_str());
+                report.condition.unreached = unreached.map(|(_, to)| id(to)).collect();
+            }
+            report.condition.fitness = view.fitness(node);
+            report
+        }));
+        let facts = Facts {
+            roster: Some(&roster),
+            states: &view.members().map(|member| (member.id, member.state)).collect(),
+            successors: &NOBODY,
+            standing: Ok(()),
+            keys_at_risk: None,
+            undecodable: &[],
+            conditions: &conditions,
+            keeps_history: false,
+        };
+        let health = judge(facts, nodes);
+        let facts = SummaryFacts {
+            me: id("n0"),
+            now: UnixMillis(1_800_000_000_000),
+            roster: Some(&roster),
+            view: &view,
+            is_ready: true,
+            clean_stops: &BTreeMap::new(),
+            last_heard: &BTreeMap::new(),
+            space: Some(kepler_api::Space { used: 1 << 30, free: 1 << 30 }),
+            shows_space: true,
+            room_advice: None,
+            last_backup: None,
+            failed_backups: &[],
+        };
+        summarize(facts, health)
+    }
+}
+
+fn remedies(report: &SummaryReport) -> Vec<&str> {
+    report.summary.remedies.iter().map(|remedy| remedy.text.as_str()).collect()
+}
+
+#[test]
+fn an_unfit_machine_is_named_with_its_cause_and_counts_as_absent() {
+    let firewall = &[("n0", "n2"), ("n1", "n2")][..];
+    for (fitness, unreached, sentence, remedy) in [
+        (Fitness::HungDisk, &[][..], "n2's disk does not answer.", "Restart or unplug n2."),
+        (
+            Fitness::CutOff,
+            firewall,
+            "n2 cannot reach the other machines.",
+            "Check the firewall and the network of n2.",
+        ),
+    ] {
+        let report = Home { ailing: Some(("n2", fitness)), unreached, ..Home::default() }.report();
+        assert_eq!(report.summary.saving.text, format!("{sentence} Saving works."));
+        assert_eq!(remedies(&report), [remedy]);
+        assert_eq!(report.summary.machines[2].state, MachineState::Unfit);
+        assert_eq!((report.health.status, report.health.reasons.len()), (HealthStatus::Degraded, 1));
+        assert!(!report.health.nodes[2].answered && report.summary.other_problems.is_empty());
+    }
+}
+
+#[test]
+fn a_slow_network_is_named_and_causes_no_alert() {
+    let report = Home { ailing: Some(("n2", Fitness::SlowLinks)), ..Home::default() }.report();
+    assert_eq!(report.summary.saving.text, "n2's network is slow. Saving works.");
+    assert_eq!(remedies(&report), ["Check the cable or the Wi-Fi of n2."]);
+    assert_eq!((report.summary.saving.tone, report.health.status), (SummaryTone::Note, HealthStatus::Ok));
+}
+
+#[test]
+fn a_machine_with_bad_links_does_not_blame_the_others() {
+    for (fitness, saving) in
+        [(Fitness::CutOff, SavingState::Stopped), (Fitness::SlowLinks, SavingState::Limited)]
+    {
+        let report = Home { ailing: Some(("n0", fitness)), silent: &["n1", "n2"], unreached: &[] }.report();
+        let summary = &report.summary;
+        assert_eq!((summary.files.state, summary.saving.state), (FilesState::Unknown, saving));
+        let texts = [&summary.files.text, &summary.saving.text, &summary.room.text];
+        let said = format!("{texts:?} {:?} {}", remedies(&report), reasons(&report.health));
+        assert!(summary.saving.text.starts_with("n0"), "{said}");
+        assert!(!["n1", "n2", "forget", "away"].iter().any(|word| said.contains(word)), "{said}");
+    }
+}
+
+#[test]
+fn silent_members_whose_gossip_arrives_are_not_proposed_for_removal() {
+    let report = Home { silent: &["n1", "n2"], ..Home::default() }.report();
+    assert!(!reasons(&report.health).contains("forget --lost"), "{report:?}");
+    assert_eq!(remedies(&report)[0], "Check the network of n0 first: it reaches no other machine.");
+}
+
+#[test]
+fn a_broken_link_is_named_once_by_both_its_ends() {
+    for (home, ends) in [
+        (Home { unreached: &[("n1", "n2"), ("n2", "n1")], ..Home::default() }, "n1 and n2"),
+        (Home { unreached: &[("n0", "n1")], silent: &["n1"], ailing: None }, "n0 and n1"),
+    ] {
+        let report = home.report();
+        let texts = Vec::from_iter(report.health.problems.iter().map(|problem| problem.text.as_str()));
+        assert_eq!(texts, [format!("{ends} cannot reach each other")]);
+        assert_eq!(remedies(&report), [format!("Check the network between {ends}.")]);
+        assert_eq!(report.summary.saving.text, "Saving works.");
+    }
+}
