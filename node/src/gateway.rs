@@ -28,6 +28,7 @@ use kepler_http::{AuthenticatedRequest, Config, ListenerState, access, set};
 use kepler_s3 as s3;
 use kepler_service::{GuardedServices, Services};
 use kepler_types::access::{CallerId, Right};
+use kepler_types::fitness::Grade;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::field::Empty;
@@ -38,6 +39,9 @@ use warp::http::{Method, Request, StatusCode};
 use warp::reply::Response;
 
 use self::requests::{Connection, MeasuredRequest};
+
+/// Present in every response of a node that is slow or unfit.
+const KEPLER_FITNESS: HeaderName = HeaderName::from_static("kepler-fitness");
 
 /// Serves `services` on `listener` until `stop`, then finishes what runs, within [`Limits::drain`](kepler_http::Limits::drain).
 ///
@@ -173,6 +177,12 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
     let headers = response.headers_mut();
     if asks_first && refused {
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    // Our clients then look for a better machine.
+    match shared.services.cluster.fitness().grade() {
+        Grade::Fit => {}
+        Grade::Slow => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static("slow"))),
+        Grade::Unfit => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static("unfit"))),
     }
     for (name, value) in [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

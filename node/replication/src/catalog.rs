@@ -57,6 +57,9 @@ pub enum CommandError {
     /// The catalog accepted the command but did not answer, so it may have been applied.
     #[error("it stopped during the operation")]
     Lost,
+    /// A commit has not ended for longer than a command may wait; nothing was done.
+    #[error("its disk does not answer")]
+    Hung,
     /// See [`CatalogHandle::halt`]; nothing was done.
     #[error(
         "it founded a new cluster on an empty data directory, but an older cluster with the same key expects it at this \
@@ -93,6 +96,9 @@ impl CatalogHandle {
         }
         if self.is_busy() {
             return Err(CommandError::Busy);
+        }
+        if self.is_hung() && begins_request(&command) {
+            return Err(CommandError::Hung);
         }
         // Commands that can be abandoned safely: a dot that comes too late is closed.
         let harmless = matches!(command, Command::Begin { .. } | Command::Read { .. });
@@ -172,6 +178,11 @@ impl CatalogHandle {
         self.waiting.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG
     }
 
+    fn is_hung(&self) -> bool {
+        let running = self.store.meters().commit_times.lock().running(self.store.now());
+        running.is_some_and(|running| running >= COMMAND_WITHIN)
+    }
+
     /// Whether the catalog is blocked until its disk has free space.
     pub fn is_stuck(&self) -> bool {
         self.store.database().room() == Room::Nothing
@@ -229,6 +240,19 @@ impl CatalogHandle {
             self.waiting.replies.lock().remove(&token);
         }
     }
+}
+
+/// Whether a command is the first of a request, so that its refusal leaves nothing open.
+const fn begins_request(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Read { .. }
+            | Command::Sync
+            | Command::Begin { .. }
+            | Command::Delete { .. }
+            | Command::Mark { .. }
+            | Command::End { .. }
+    )
 }
 
 /// Removes a command that was never handed over.

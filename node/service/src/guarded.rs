@@ -40,6 +40,7 @@ use kepler_records::rename::Rename;
 use kepler_types::access::{Caller, CallerId, KeyKind, Right};
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Fitness;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::quota::Quota;
@@ -691,13 +692,19 @@ impl GuardedServices {
         Ok(())
     }
 
-    /// The same, but the node must also reach a majority.
+    /// The same, but the node must also reach a majority, and must not be unfit.
     pub fn readiness_for_writes(&self) -> Result<(), String> {
         self.readiness()?;
         if !self.services.cluster.reaches_majority() {
             return Err("it cannot reach a majority of the members".to_owned());
         }
-        Ok(())
+        match self.services.cluster.fitness() {
+            Fitness::HungDisk => Err("its disk has stopped answering".to_owned()),
+            Fitness::CutOff => {
+                Err("it cannot reach the transfer ports of a majority of the members".to_owned())
+            }
+            Fitness::Fit | Fitness::SlowDisk | Fitness::SlowLinks => Ok(()),
+        }
     }
 
     /// The cluster's health, from what its members answer within a few seconds.

@@ -528,9 +528,11 @@ impl From<CommandError> for WriteError {
     fn from(error: CommandError) -> Self {
         match error {
             CommandError::Full => Self::Full(SpaceShortage::Disk { free: 0, reserve: 0 }),
-            CommandError::Busy | CommandError::Stopped | CommandError::Lost | CommandError::Halted => {
-                Self::NotReady(error.to_string())
-            }
+            CommandError::Busy
+            | CommandError::Stopped
+            | CommandError::Lost
+            | CommandError::Hung
+            | CommandError::Halted => Self::NotReady(error.to_string()),
         }
     }
 }
