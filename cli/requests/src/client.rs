@@ -7,7 +7,7 @@
 //! | [`answers`], [`lines`], [`json`] | reading a response |
 //! | [`listings`], [`changes`], [`past`] | pages, the change feed, and reads of history |
 //! | [`members`] | clients of the cluster's other members |
-//! | [`watchdog`] | leaving a node that has stopped responding |
+//! | [`watchdog`], [`fitness`] | leaving a node that has stopped responding; finding one that works better |
 //! | [`roaming`], [`local_name`] | following a pinned cluster to other addresses |
 //! | [`tls`], [`pin`] | which certificates are trusted |
 
@@ -15,6 +15,7 @@ mod answers;
 mod call;
 mod changes;
 mod failover;
+mod fitness;
 mod json;
 mod lines;
 mod listings;
@@ -83,6 +84,8 @@ pub struct Client {
     uses_saved_login: bool,
     /// See [`Client::with_watchdog`].
     has_watchdog: bool,
+    /// When the last search for a better node ended. It is held during a search, so that concurrent requests share one.
+    searched: Arc<tokio::sync::Mutex<Option<Instant>>>,
     /// When a node last answered without a majority.
     last_local_answer: Arc<Mutex<Option<Instant>>>,
     /// See [`Client::limited`].
@@ -143,6 +146,7 @@ impl Client {
             unused_login: None,
             uses_saved_login: false,
             has_watchdog: false,
+            searched: Arc::default(),
             last_local_answer: Arc::default(),
             limiter: None,
             lacked_room: Arc::default(),

@@ -6,7 +6,7 @@ use reqwest::header::HeaderMap;
 use reqwest::{RequestBuilder, Response};
 use serde::de::DeserializeOwned;
 
-use super::watchdog::AnsweredBy;
+use super::watchdog::{AnsweredBy, PATIENCE};
 use super::{Client, read_json};
 use crate::failure::Failure;
 
@@ -48,7 +48,7 @@ impl Client {
     /// The response broke off, or the node fell silent.
     pub async fn piece(&self, response: &mut Response) -> Result<Option<Bytes>, Failure> {
         let node = response.extensions().get().map_or_else(|| self.nodes.current(), |AnsweredBy(node)| *node);
-        let piece = self.unless_silent(node, self.while_alive(node, response.chunk())).await?;
+        let piece = self.unless_silent(node, self.while_ready(node, PATIENCE, response.chunk())).await?;
         piece.map_err(|error| self.unreachable(&error))
     }
 

@@ -124,6 +124,10 @@ impl Nodes {
         self.table.lock().urls.values().cloned().collect()
     }
 
+    pub(super) fn numbers(&self) -> Vec<usize> {
+        self.table.lock().urls.keys().copied().collect()
+    }
+
     /// The address for a link. A browser has no pin, so it is not sent across the internet to an address that was learned.
     pub fn link_address(&self) -> String {
         let node = self.current();

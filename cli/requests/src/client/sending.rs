@@ -1,5 +1,7 @@
 //! Sends a request, repeats it on another node where that is safe, and turns an error into a [`Failure`].
 
+use std::time::Duration;
+
 use anyhow::Result;
 use futures::future::BoxFuture;
 use kepler_protocol::api::Problem;
@@ -9,8 +11,9 @@ use kepler_protocol::api::endpoint::{
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 
+use super::fitness::Condition;
 use super::nodes::ANY_NODE;
-use super::watchdog::AnsweredBy;
+use super::watchdog::{AnsweredBy, PATIENCE};
 use super::{Client, Failover, read_json, tls};
 use crate::failure::{Effect, Failure};
 
@@ -42,7 +45,7 @@ impl Client {
     /// Sends a request, and returns its response if that is a success.
     ///
     /// If a node fails, the next one is asked, provided that the body can be sent twice, and the request changes nothing or
-    /// was not applied.
+    /// was not applied. A read that a sick node has answered is repeated once, if a better node is found.
     ///
     /// # Errors
     /// [`Failure::Problem`] with what the node said, [`Failure::Unreachable`] if it said nothing.
@@ -55,10 +58,20 @@ impl Client {
         let request = request.map_err(|error| self.unreachable(&error))?;
         let mut failover = self.failover();
         let mut no_quorum = None;
+        let mut may_repeat_success = only_reads(&request);
         loop {
-            let Some(copy) = request.try_clone() else { return Ok(self.attempt(&http, request).await?) };
+            let Some(copy) = request.try_clone() else {
+                let response = self.attempt(&http, request).await?;
+                self.leave_if_sick(&response).await;
+                return Ok(response);
+            };
             let failure = match self.attempt(&http, copy).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    if self.leave_if_sick(&response).await && std::mem::take(&mut may_repeat_success) {
+                        continue;
+                    }
+                    return Ok(response);
+                }
                 Err(failure) => failure,
             };
             let is_repeated = failure.can_repeat(only_reads(&request)) && failover.next(&failure).await;
@@ -76,6 +89,16 @@ impl Client {
         }
     }
 
+    /// Moves to a better node if a response shows a sick one, and returns whether it did. The next command starts there too.
+    async fn leave_if_sick(&self, response: &Response) -> bool {
+        let Some(AnsweredBy(node)) = response.extensions().get().copied() else { return false };
+        let has_left = self.leave_for_better(node, Condition::of(response.headers())).await;
+        if has_left {
+            self.refresh_addresses(self.nodes.current()).await;
+        }
+        has_left
+    }
+
     /// The retries that one request has.
     pub fn failover(&self) -> Failover {
         Failover::new(self.candidates())
@@ -90,7 +113,8 @@ impl Client {
         self.nodes.direct(&mut request, node);
         let changes = !only_reads(&request);
         let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
-        let answer = self.while_alive(node, http.execute(request));
+        let patience = if changes { PATIENCE } else { Duration::ZERO };
+        let answer = self.while_ready(node, patience, http.execute(request));
         let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
         let noting_doubt = |failure| if changes { with_doubt(failure) } else { failure };
         let answer = answer.map_err(noting_doubt)?;

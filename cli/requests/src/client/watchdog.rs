@@ -1,15 +1,16 @@
-//! Leaving a node that has stopped answering, in seconds and not after a minute of silence.
+//! Leaving a node that has stopped answering or working, in seconds and not after a minute of silence.
 //!
 //! A request may take long for good reasons, so the timeout applies to a probe that runs beside it.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::BoxFuture;
 use kepler_protocol::api::NodeStatus;
-use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _, GetStatus};
+use kepler_protocol::api::endpoint::{Endpoint as _, GetStatus};
 use reqwest::Method;
 
+use super::fitness::Condition;
 use super::{Client, SILENCE};
 use crate::failure::Failure;
 
@@ -19,13 +20,16 @@ const BETWEEN: Duration = Duration::from_secs(1);
 /// How long a probe may take.
 const PROBE: Duration = Duration::from_secs(5);
 
+/// How long a request that cannot simply be sent again waits for a node that is not ready. Its disk may be spinning up.
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+
 /// An extension of a response: the number of the node that sent it.
 #[derive(Clone, Copy)]
 pub(super) struct AnsweredBy(pub usize);
 
 impl Client {
-    /// A client of the same nodes, with its own connections, that leaves a frozen or unplugged node. Its caller must handle
-    /// requests whose effect is unknown.
+    /// A client of the same nodes, with its own connections, that leaves a frozen or unplugged node even if no other one is
+    /// ready. It is for callers that keep trying.
     ///
     /// # Errors
     /// As [`Client::new`].
@@ -88,39 +92,44 @@ impl Client {
         })
     }
 
-    /// Waits for something from a node, as long as that answers probes.
-    pub(super) async fn while_alive<T>(
+    /// Waits for something from a node, as long as that is ready or no other node is. A node that is not ready still gets the
+    /// time `patience`.
+    pub(super) async fn while_ready<T>(
         &self,
         node: usize,
+        patience: Duration,
         awaited: impl Future<Output = T>,
     ) -> Result<T, Failure> {
-        let silence = async {
-            loop {
-                tokio::time::sleep(BETWEEN).await;
-                let Some(url) = self.nodes.url_of(node, &CheckLiveness.target()) else { return };
-                let probe = self.http.get(url).timeout(PROBE);
-                // A node that is stopping refuses connections, but still finishes its requests.
-                if probe.send().await.is_err_and(|error| !is_refused(&error)) {
-                    return;
-                }
-            }
-        };
         tokio::select! {
             biased;
             done = awaited => Ok(done),
-            () = silence, if self.has_watchdog && self.candidates() > 1 => {
+            reason = self.until_left(node, patience), if self.candidates() > 1 => Err(self.silent(reason)),
+        }
+    }
+
+    /// Probes a node until it is to be left, and returns why.
+    async fn until_left(&self, node: usize, patience: Duration) -> &'static str {
+        let mut sick_since = None;
+        loop {
+            tokio::time::sleep(BETWEEN).await;
+            let asked = Instant::now();
+            let condition = self.probe(node, PROBE).await;
+            let reason = match condition {
+                Condition::Silent => "it stopped responding",
+                Condition::Unfit => "it is no longer ready",
+                Condition::Fit | Condition::Slow | Condition::Unknown => {
+                    sick_since = None;
+                    continue;
+                }
+            };
+            if condition == Condition::Silent && self.has_watchdog {
                 self.nodes.pass_over(node);
-                Err(self.silent("it stopped responding"))
+                return reason;
+            }
+            let is_due = sick_since.get_or_insert(asked).elapsed() >= patience;
+            if is_due && self.leave_for_better(node, condition).await {
+                return reason;
             }
         }
     }
-}
-
-fn is_refused(error: &reqwest::Error) -> bool {
-    let mut causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
-    causes.any(|cause| {
-        cause
-            .downcast_ref::<std::io::Error>()
-            .is_some_and(|io| io.kind() == std::io::ErrorKind::ConnectionRefused)
-    })
 }

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::{Bytes, BytesMut};
@@ -70,7 +71,9 @@ impl<'a> Ranges<'a> {
             };
             let error = match body.read(&range, &mut bytes).await {
                 Ok(()) => {
-                    *open = (!body.left.is_empty()).then_some(body);
+                    if !body.left.is_empty() && !body.has_better_node().await {
+                        *open = Some(body);
+                    }
                     return Ok(bytes.freeze());
                 }
                 Err(error) => error,
@@ -112,7 +115,7 @@ impl<'a> Ranges<'a> {
         };
         let left = left.ok_or_else(|| untrusted("it has no valid Content-Range"))?;
         let node = client.nodes.current();
-        Ok(Body { client, node, response, left, unread: Bytes::new() })
+        Ok(Body { client, node, response, left, unread: Bytes::new(), node_checked: Instant::now() })
     }
 }
 
@@ -133,11 +136,24 @@ struct Body<'a> {
     left: Range<u64>,
     /// The rest of the last piece that arrived.
     unread: Bytes,
+    /// When the node was last known to be the best.
+    node_checked: Instant,
 }
 
 impl Body<'_> {
     fn covers(&self, range: &Range<u64>) -> bool {
         self.left.start <= range.start && range.end <= self.left.end
+    }
+
+    /// Whether the node has become slow or unfit since the response began, and requests go to another one.
+    async fn has_better_node(&mut self) -> bool {
+        const CHECK_EVERY: Duration = Duration::from_secs(10);
+        if self.node_checked.elapsed() < CHECK_EVERY {
+            return false;
+        }
+        self.client.prefer_fit_node().await;
+        self.node_checked = Instant::now();
+        self.client.nodes.current() != self.node
     }
 
     /// Appends `range` to `bytes`, which keeps what has arrived before a failure.

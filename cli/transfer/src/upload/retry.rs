@@ -30,7 +30,7 @@ pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Rece
         return request.send().await;
     }
     if !upload.source.is_kept() {
-        // The source can be read only once, so a node that is down has to be found out before.
+        // The source can be read only once, so a node that is down or sick has to be found out before.
         if client.candidates() > 1 {
             client.call(CheckReadiness::default()).response().await?;
         }
