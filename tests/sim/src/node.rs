@@ -14,12 +14,14 @@
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
 //! | [`discards`] | when the pieces of a refused upload are deleted |
 //! | [`references`] | nothing: it adds the references of moves and copies, also deferred ones |
+//! | [`fitness`] | what a sick disk holds up; it also runs the fitness monitor |
 //! | [`retrievals`] | nothing: it carries out the read of one chunk |
 //! | [`hints`], [`healing`] | delivering what uploads still owe; what the replicator wants done |
 
 mod carry;
 mod commands;
 mod discards;
+mod fitness;
 mod healing;
 mod hints;
 mod inputs;
@@ -42,6 +44,7 @@ use std::time::Duration;
 
 use commands::Commands;
 use discards::Discards;
+use fitness::FitnessCheck;
 use healing::Healing;
 use hints::Delivery;
 use kepler_api::Standing;
@@ -71,7 +74,7 @@ use reads::Reads;
 use references::References;
 use requests::Requests;
 use retrievals::Retrievals;
-pub use room::{CHUNK_BYTES, Room};
+pub use room::{CHUNK_BYTES, DiskSickness, Room};
 pub use setup::Setup;
 use uploads::Uploads;
 
@@ -96,6 +99,8 @@ pub struct Node {
     roster_ring: (u64, Ring),
     /// What writes have learnt of their peers. Chunks take no time here, so no throughput is measured.
     links: BTreeMap<NodeId, Link>,
+    /// `None` unless the setup asks for it.
+    fitness: Option<FitnessCheck>,
     healing: Healing,
     delivery: Delivery,
     departure: Departure,
@@ -152,6 +157,7 @@ impl Node {
             condition: NodeCondition {
                 fill: health.fill,
                 write_failure,
+                unreached: self.unreached(),
                 is_repair_out_of_room: health.is_out_of_room,
                 ..NodeCondition::default()
             },
@@ -204,6 +210,7 @@ impl Process for Node {
             return Err(Broken);
         }
         room.db.commit();
+        self.wait_for_sick_disk(room, clocks.now);
         let reading = Duration::from_micros(ROW_MICROS * (room.db.rows_read() - rows_before));
         self.busy_until = self.busy_until.max(clocks.now) + reading;
         self.read_time = self.busy_until.since(clocks.now);
@@ -225,6 +232,7 @@ impl Process for Node {
             .chain(self.delivery.next)
             .chain(self.commands.due)
             .chain(self.discards.poll_timeout())
+            .chain(self.fitness.as_ref().map(FitnessCheck::poll_timeout))
             .min()
     }
 

@@ -15,6 +15,7 @@
 //! | [`outage`] | what must hold while machines are off and the disks are nearly full |
 //! | [`summary`] | whether the owner's summary is true |
 //! | [`rollback`] | what must hold after machines were restored from snapshots |
+//! | [`sickness`] | what clients and the owner notice of a machine that gossips, but does not work |
 //! | [`recovery`] | whether what survived the faults becomes readable |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
@@ -32,6 +33,7 @@ mod requests;
 mod rollback;
 mod rosters;
 mod shrink;
+mod sickness;
 mod stripes;
 mod summary;
 
@@ -50,6 +52,7 @@ use requests::Requests;
 pub use rollback::{Rollback, RollbackReport};
 use rosters::{Rosters, Thrown};
 pub use shrink::shrink;
+pub use sickness::{Latencies, SickTrial, Sickness, SicknessReport};
 use stripes::Margins;
 pub use summary::{ClusterChange, SummaryTrial, TrialReport};
 

@@ -123,6 +123,7 @@ impl Node {
             Question::Probe => {
                 self.outputs.push_back(Output::Response { token, response: Reply::Here });
             }
+            Question::Ping => self.answer_ping(token),
             Question::Exchange(bytes) => {
                 if merge(&mut self.swim, now, Exchange::request(&bytes)).is_ok() {
                     let response = Reply::Exchanged(self.swim.exchange_payload());
@@ -164,6 +165,10 @@ impl Node {
             }
             Some(Sent::Probe(probe)) => {
                 self.swim.handle_stream_probe(now, probe, response.is_some());
+            }
+            Some(Sent::Ping) => {
+                self.requests.end(id);
+                self.ping_ended(now, node, response);
             }
             Some(Sent::Heal(id)) => {
                 self.heal_answered(now, id, response);
@@ -255,6 +260,7 @@ impl Node {
 
     fn timeout(&mut self, room: &mut Room, now: Instant) -> Result<(), StorageError> {
         self.swim.handle_timeout(now);
+        self.fitness_timeout(room, now)?;
         if self.replica.poll_timeout().is_some_and(|at| at <= now) {
             self.replica.handle_timeout(&mut room.db, now)?;
         }

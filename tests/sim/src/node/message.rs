@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Speed;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 
@@ -37,6 +38,8 @@ pub enum Question {
     Probe,
     /// To membership: what I know; what do you?
     Exchange(Vec<u8>),
+    /// To the fitness monitor: how fast are you?
+    Ping,
 }
 
 /// A question to whoever has this identity key, or to anybody at the address.
@@ -75,4 +78,6 @@ pub enum Reply {
     Here,
     /// From membership.
     Exchanged(Vec<u8>),
+    /// From the fitness monitor.
+    Speed(Speed),
 }

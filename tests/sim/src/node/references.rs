@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kepler_catalog::command::Command;
 use kepler_catalog::deferred;
 use kepler_catalog::storage::StorageError;
-use kepler_chunks::reference::{Attempt, ReferencedPieces};
+use kepler_chunks::reference::{Attempt, ReferencedPieces, left_out};
 use kepler_chunks::replicator::ActionId;
 use kepler_chunks::upload::Progress;
 use kepler_types::chunk::ChunkId;
@@ -27,8 +27,8 @@ struct ReferenceRound {
     upload: Upload,
     progress: Progress,
     chunk: ChunkId,
-    /// The present attempt, and those after it.
-    attempts: VecDeque<Attempt>,
+    /// The present attempt and those after it, each with the members that it leaves out.
+    attempts: VecDeque<(Attempt, BTreeSet<NodeId>)>,
     /// The nodes that have failed a request, and are not asked again.
     silent: BTreeSet<NodeId>,
     outstanding: usize,
@@ -58,11 +58,13 @@ impl Node {
         if !upload.is_copy || attempts == [Attempt::Copies] {
             return self.place(room, now, upload, progress, chunk);
         }
+        let passes = self.with_cluster(now, |cluster| left_out(cluster, upload.durability));
+        let attempts = passes.iter().flat_map(|left_out| attempts.iter().map(|it| (*it, left_out.clone())));
         let round = ReferenceRound {
             upload,
             progress,
             chunk,
-            attempts: attempts.into(),
+            attempts: attempts.collect(),
             silent: BTreeSet::new(),
             outstanding: 0,
             answers: Vec::new(),
@@ -73,12 +75,12 @@ impl Node {
     /// Sends the requests of the next attempt, or places the chunk if none is left.
     fn start_attempt(&mut self, room: &mut Room, now: Instant, mut round: ReferenceRound) {
         let ReferenceRound { upload, chunk, .. } = round;
-        let Some(&attempt) = round.attempts.front() else {
+        let Some((attempt, left_out)) = round.attempts.front().cloned() else {
             return self.place(room, now, upload, round.progress, chunk);
         };
         let mut targets =
             self.with_cluster(now, |cluster| attempt.targets(cluster, chunk, upload.durability));
-        targets.retain(|node| !round.silent.contains(node));
+        targets.retain(|node| !round.silent.contains(node) && !left_out.contains(node));
         self.references.last += 1;
         let key = self.references.last;
         for node in targets {
@@ -122,7 +124,7 @@ impl Node {
         let any = !ended.is_empty();
         for (_, mut round) in ended {
             let ReferenceRound { upload, chunk, .. } = round;
-            let attempt = round.attempts.pop_front().expect("a round has an attempt");
+            let (attempt, _) = round.attempts.pop_front().expect("a round has an attempt");
             let answers = std::mem::take(&mut round.answers);
             match self.with_cluster(clocks.now, |cluster| {
                 attempt.judge(cluster, chunk, upload.durability, &answers)

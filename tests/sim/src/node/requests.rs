@@ -33,6 +33,8 @@ pub enum Sent {
     Probe(u64),
     /// For membership: what another knows.
     Exchange,
+    /// For the fitness monitor.
+    Ping,
     /// The replicator's question.
     Heal(ActionId),
     /// The replicator's search, and the peer that was asked.

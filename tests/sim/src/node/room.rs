@@ -33,6 +33,15 @@ use crate::process::{Deleted, Durable};
 /// The size of every simulated chunk.
 pub const CHUNK_BYTES: u64 = 256 << 10;
 
+/// What is wrong with a disk whose node keeps running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskSickness {
+    /// Each commit takes so long.
+    Slow(Duration),
+    /// No commit ends.
+    Hung,
+}
+
 /// What a kill leaves of a node.
 pub struct Room {
     pub(super) db: MemoryStorage,
@@ -45,6 +54,7 @@ pub struct Room {
     pub(super) epoch: u64,
     pub(super) peers: Vec<Arc<swim::Record>>,
     pub(super) commit: Duration,
+    pub sickness: Option<DiskSickness>,
     pub(super) fails: bool,
     pub(super) stored: Vec<Version>,
     pub(super) rows: ChunkRows,
@@ -73,6 +83,7 @@ impl Room {
             epoch: 0,
             peers: Vec::new(),
             commit: Duration::from_millis(1),
+            sickness: None,
             fails: false,
             stored: Vec::new(),
             rows: ChunkRows::default(),

@@ -50,6 +50,8 @@ pub struct Setup {
     pub pages: bool,
     /// Whether nodes search their files for chunks that they have never received. Only health depends on that.
     pub searches: bool,
+    /// Whether nodes ping each other, judge their fitness, and learn which peers are late. The recorded seeds were found without.
+    pub fitness: bool,
 }
 
 impl Default for Setup {
@@ -75,6 +77,7 @@ impl Default for Setup {
             disks: &[],
             pages: false,
             searches: false,
+            fitness: false,
         }
     }
 }

@@ -19,6 +19,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::view::{Metadata, View};
 
 use super::commands::Commands;
+use super::fitness::FitnessCheck;
 use super::healing::Healing;
 use super::hints::Delivery;
 use super::reads::Reads;
@@ -132,6 +133,7 @@ impl Node {
             references: Default::default(),
             reads: Reads::default(),
             links: Default::default(),
+            fitness: setup.fitness.then(|| FitnessCheck::new(seat.id, clocks.now)),
             retrievals: Retrievals::default(),
             key,
             replica,

@@ -122,7 +122,13 @@ impl Node {
 
     fn step_placement(&mut self, room: &mut Room, now: Instant, id: u64, mut placing: Placing) {
         loop {
-            match self.with_cluster(now, |cluster| placing.machine.poll(cluster)) {
+            let step = self.with_cluster(now, |cluster| placing.machine.poll(cluster));
+            while self.setup.fitness
+                && let Some((peer, event)) = placing.machine.poll_event()
+            {
+                event.record(self.links.entry(peer).or_default(), now);
+            }
+            match step {
                 Step::Send(requests) => {
                     for (to, request) in requests {
                         placing.is_hit &= matches!(request, Request::Refer(_));

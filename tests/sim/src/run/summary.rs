@@ -14,7 +14,7 @@ use kepler_types::shard::Redundancy;
 use super::Run;
 use crate::invariants::{Invariant, Violation};
 use crate::network::Place;
-use crate::node::{CHUNK_BYTES, Node, Setup};
+use crate::node::{CHUNK_BYTES, DiskSickness, Node, Setup};
 use crate::process::{Durable as _, Process, Word};
 use crate::rng;
 
@@ -217,10 +217,15 @@ impl Run<Node> {
     }
 
     fn reaches(&self, from: Place, to: Place) -> bool {
-        self.world.is_up(to) && (from == to || self.world.network.passes(from, to))
+        let passes = |from, to| self.world.network.passes(from, to);
+        self.world.is_up(to) && (from == to || passes(from, to) && passes(to, from))
     }
 
-    fn judge_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
+    fn can_read(&self, from: Place, holder: Place) -> bool {
+        self.reaches(from, holder) && self.world.nodes[holder].durable.sickness != Some(DiskSickness::Hung)
+    }
+
+    pub(super) fn judge_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
         let SummaryReport { mut summary, health, .. } = self.summary(place);
         alter(&mut summary);
         let claimed_strength = match summary.files.state {
@@ -234,7 +239,7 @@ impl Run<Node> {
             summary.saving.text, summary.files.text, health.status, health.margin
         );
         let weaker = self.promised_chunks().map(|(_, chunk)| self.pieces(&chunk, None)).find(|pieces| {
-            let reached = Vec::from_iter(pieces.iter().copied().filter(|(at, _)| self.reaches(place, *at)));
+            let reached = Vec::from_iter(pieces.iter().copied().filter(|(at, _)| self.can_read(place, *at)));
             self.strength(&reached, |_| false) < claimed_strength
         });
         if let Some(pieces) = weaker {
@@ -259,7 +264,8 @@ impl Run<Node> {
         let states = view.members().map(|member| (member.id, member.state)).collect();
         let standing = node.ready();
         let reports = health::members(roster, &states).into_iter().map(|id| self.report_of(id, place));
-        let (nodes, conditions) = NodeReport::split(reports);
+        let (nodes, mut conditions) = NodeReport::split(reports);
+        conditions.iter_mut().for_each(|(id, condition)| condition.fitness = view.fitness(id));
         let facts = Facts {
             roster,
             states: &states,

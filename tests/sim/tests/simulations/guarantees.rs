@@ -49,6 +49,12 @@ fn every_promise_holds_under_mixed_faults() {
 }
 
 #[test]
+fn every_promise_holds_while_nodes_leave_sick_members_out() {
+    let with_moves = |options: &mut Options| options.workload.moves = Some(Duration::from_secs(5));
+    holds(&NODES, &seeds(160, 2), Setup { fitness: true, ..Setup::default() }, with_moves, as_planned);
+}
+
+#[test]
 fn every_promise_holds_with_half_of_all_messages_doubled() {
     let doubled = |options: &mut Options| options.usual = Link { duplication: 500_000, ..Link::default() };
     holds(&NODES, &seeds(20, 1), Setup::default(), doubled, |report| report.disturbed > 1_000);

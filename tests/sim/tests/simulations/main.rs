@@ -13,6 +13,7 @@ mod room;
 mod scenarios;
 mod search;
 mod shapes;
+mod sickness;
 mod slow_links;
 mod summary;
 mod sweep;

@@ -1,0 +1,180 @@
+//! One of three machines gossips, but does not work well. Clients go on through a healthy one, and the summary is judged.
+
+use std::time::Duration;
+
+use kepler_api::{Durability, Summary};
+use kepler_catalog::roster::recoding::Goal;
+
+use super::Run;
+use crate::client::{Kind, Planned};
+use crate::invariants::Violation;
+use crate::network::Place;
+use crate::node::{DiskSickness, Node, Setup};
+
+/// The machine that falls sick, the one that clients use, and the third.
+const SICK: Place = 0;
+const GATEWAY: Place = 1;
+const THIRD: Place = 2;
+
+/// By then the cluster has adapted to a fault, and by twice that it has recovered from its end.
+const ADAPTED_AFTER: Duration = Duration::from_secs(30);
+
+/// The first number of the names that files are renamed to.
+const RENAMED: usize = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sickness {
+    Disk(DiskSickness),
+    /// No stream passes between the sick machine and the others.
+    Firewall,
+    /// Its streams arrive, but theirs do not.
+    OneWay,
+    /// Nothing passes between it and the clients' gateway.
+    BrokenLink,
+}
+
+/// A cluster of three whose first machine falls sick.
+#[derive(Clone, Copy, Debug)]
+pub struct SickTrial {
+    /// Chooses the timing.
+    pub seed: u64,
+    /// See [`Setup::disks`].
+    pub disks: &'static [u64],
+    pub goal: Goal,
+    pub sickness: Sickness,
+}
+
+/// How long a save, a rename and a listing took at worst; `None` if one failed.
+pub type Latencies = [Option<Duration>; 3];
+
+/// What came of a [`SickTrial`].
+#[derive(Debug)]
+pub struct SicknessReport {
+    /// The broken invariants.
+    pub violations: Vec<Violation>,
+    /// While the machine is sick.
+    pub sick: Latencies,
+    /// While it is off instead.
+    pub off: Latencies,
+    /// The summary of each machine while it is sick.
+    pub summaries: Vec<Summary>,
+    /// The same after it is cured.
+    pub cured: Vec<Summary>,
+}
+
+impl SickTrial {
+    pub fn run(&self) -> SicknessReport {
+        let mut run = self.fall_sick();
+        run.work_for(ADAPTED_AFTER);
+        let sick = run.latencies();
+        let summaries = run.judge_all_summaries();
+        run.cure();
+        run.advance(2 * ADAPTED_AFTER);
+        let cured = run.judge_all_summaries();
+        run.world.kill(SICK, false);
+        run.work_for(ADAPTED_AFTER / 3);
+        let off = run.latencies();
+        SicknessReport { violations: run.ledger.violations, sick, off, summaries, cured }
+    }
+
+    /// Switches the third machine off too, so that every request needs the sick one.
+    pub fn without_third(&self) -> Latencies {
+        let mut run = self.fall_sick();
+        run.work_for(ADAPTED_AFTER);
+        run.world.kill(THIRD, false);
+        run.advance(ADAPTED_AFTER / 3);
+        run.latencies()
+    }
+
+    /// Ends the sickness after `time`. Returns the summaries of every second until well after that.
+    pub fn passing_after(&self, time: Duration) -> (Vec<Summary>, Vec<Violation>) {
+        let mut run = self.fall_sick();
+        let ends = run.world.now() + time;
+        let mut summaries = Vec::new();
+        while run.world.now() < ends + ADAPTED_AFTER {
+            if run.world.now() >= ends {
+                run.cure();
+            }
+            summaries.push(run.summary(GATEWAY).summary);
+            run.ask_gateway(run.clients.acknowledged.len() + summaries.len(), Kind::Put);
+            run.advance(Duration::from_secs(1));
+        }
+        assert_eq!(run.clients.ended[1..], [0, 0], "a write has failed");
+        (summaries, run.ledger.violations)
+    }
+
+    fn fall_sick(&self) -> Run<Node> {
+        let setup = Setup { disks: self.disks, searches: true, fitness: true, ..Setup::default() };
+        let mut run = Run::of_shape(self.seed, setup, self.goal);
+        for _ in 0..6 {
+            assert!(run.write_new_file(GATEWAY), "a write fails before any fault");
+        }
+        run.advance(Duration::from_secs(10));
+        let network = &mut run.world.network;
+        match self.sickness {
+            Sickness::Disk(sickness) => run.world.nodes[SICK].durable.sickness = Some(sickness),
+            Sickness::Firewall | Sickness::OneWay => {
+                for other in [GATEWAY, THIRD] {
+                    network.change(other, SICK, |link| link.streams = false);
+                    network.change(SICK, other, |link| link.streams = self.sickness == Sickness::OneWay);
+                }
+            }
+            Sickness::BrokenLink => {
+                network.cut(SICK, GATEWAY);
+                network.cut(GATEWAY, SICK);
+            }
+        }
+        run
+    }
+}
+
+impl Run<Node> {
+    fn cure(&mut self) {
+        self.world.nodes[SICK].durable.sickness = None;
+        self.world.network.heal();
+    }
+
+    fn work_for(&mut self, time: Duration) {
+        let end = self.world.now() + time;
+        while self.world.now() < end {
+            self.write_new_file(GATEWAY);
+            self.advance(Duration::from_secs(5));
+        }
+    }
+
+    fn judge_all_summaries(&mut self) -> Vec<Summary> {
+        [SICK, GATEWAY, THIRD].map(|place| self.judge_summary(place, |_| ())).into()
+    }
+
+    fn latencies(&mut self) -> Latencies {
+        let mut worst = [Some(Duration::ZERO); 3];
+        for _ in 0..3 {
+            let name = self.clients.acknowledged.len();
+            let kinds = [Kind::Put, Kind::Move { to: RENAMED + name }, Kind::List];
+            for (worst, kind) in worst.iter_mut().zip(kinds) {
+                *worst = worst.zip(self.latency(name, kind)).map(|(worst, took)| worst.max(took));
+            }
+        }
+        worst
+    }
+
+    fn latency(&mut self, name: usize, kind: Kind) -> Option<Duration> {
+        let began = self.world.now();
+        let failures = self.clients.ended[1..].to_vec();
+        self.ask_gateway(name, kind);
+        while self.clients.under_way() > 0 {
+            self.advance(Duration::from_millis(1));
+        }
+        (self.clients.ended[1..] == failures).then(|| self.world.now().since(began))
+    }
+
+    fn ask_gateway(&mut self, name: usize, kind: Kind) {
+        self.ask(&Planned {
+            at: self.world.now(),
+            place: GATEWAY,
+            name,
+            kind,
+            durability: Durability::Quorum,
+        });
+    }
+}

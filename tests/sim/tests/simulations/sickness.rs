@@ -1,0 +1,85 @@
+//! A sick machine is never worse than a dead one. The times here are virtual.
+
+use std::time::Duration;
+
+use kepler_api::{FilesState, SavingState, Summary, SummaryTone};
+use kepler_catalog::roster::recoding::Goal;
+use kepler_sim::node::DiskSickness::{Hung, Slow};
+use kepler_sim::run::{SickTrial, Sickness};
+use kepler_testkit::effort::seeds;
+
+use crate::coding::TWO;
+
+const SLOW_DISK: Sickness = Sickness::Disk(Slow(Duration::from_millis(500)));
+
+/// A trial in every shape. The first machine is the one that falls sick.
+fn trials(sickness: Sickness) -> impl Iterator<Item = SickTrial> {
+    let shapes: [(&[u64], Goal); 4] = [
+        (&[200; 3], Goal::copies(3)),
+        (&[200; 3], TWO.into()),
+        (&[2_000, 2_000, 75], Goal::copies(2)),
+        (&[75, 2_000, 2_000], Goal::copies(2)),
+    ];
+    let of_shape =
+        move |(disks, goal)| seeds(30, 1).map(move |seed| SickTrial { seed, disks, goal, sickness });
+    shapes.into_iter().flat_map(of_shape)
+}
+
+fn words(summary: &Summary) -> String {
+    let remedies = summary.remedies.iter().map(|remedy| remedy.text.as_str());
+    Vec::from_iter([summary.saving.text.as_str()].into_iter().chain(remedies)).join(" ")
+}
+
+#[test]
+fn clients_do_not_wait_for_a_sick_machine_and_every_summary_names_it() {
+    for (sickness, cause) in [
+        (Sickness::Disk(Hung), "n0's disk does not answer."),
+        (SLOW_DISK, "n0's disk is slow."),
+        (Sickness::Firewall, "n0 cannot reach the other machines."),
+        (Sickness::OneWay, "n0 cannot reach the other machines."),
+        (Sickness::BrokenLink, "Check the network between n0 and n1."),
+    ] {
+        for trial in trials(sickness) {
+            let report = trial.run();
+            assert!(report.violations.is_empty(), "{trial:?}: {:#?}", report.violations);
+            // Two copies need both large machines, and a witness stands in only for one that does not work at all.
+            let is_needed = sickness == SLOW_DISK && trial.disks[0] > trial.disks[2];
+            for (sick, off) in report.sick.into_iter().zip(report.off).skip(usize::from(is_needed)) {
+                let limit = off.map(|off| 2 * off + Duration::from_millis(100));
+                assert!(
+                    sick.is_some() && sick <= limit,
+                    "{trial:?}: {:?}, off {:?}",
+                    report.sick,
+                    report.off
+                );
+            }
+            for said in report.summaries.iter().map(words) {
+                assert!(said.contains(cause) && !said.contains("power"), "{trial:?}: {said}");
+            }
+            for summary in &report.cured {
+                let states = (summary.files.state, summary.saving.state, summary.saving.tone);
+                let calm = (FilesState::Safe, SavingState::Works, SummaryTone::Good);
+                assert_eq!(states, calm, "{trial:?}: {summary:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_slow_machine_that_a_majority_needs_is_used() {
+    for trial in trials(SLOW_DISK) {
+        let latencies = trial.without_third();
+        assert!(latencies.iter().all(Option::is_some), "{trial:?}: {latencies:?}");
+    }
+}
+
+#[test]
+fn a_disk_that_spins_up_fails_no_write_and_is_not_named() {
+    for trial in trials(Sickness::Disk(Hung)) {
+        let (summaries, violations) = trial.passing_after(Duration::from_secs(15));
+        assert!(violations.is_empty(), "{trial:?}: {violations:#?}");
+        for said in summaries.iter().map(words) {
+            assert!(!said.contains("n0"), "{trial:?}: {said}");
+        }
+    }
+}
