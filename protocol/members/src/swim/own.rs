@@ -137,8 +137,9 @@ impl Swim {
     pub(super) fn handle_own_claim(&mut self, claim: Claim, statement: Statement) {
         let own = self.me.statement();
         let incarnation = statement.incarnation;
-        let other_key = statement.metadata.key != own.metadata.key;
-        let louder = incarnation > own.incarnation || (other_key && incarnation == own.incarnation);
+        // A peer keeps the first of two statements with one incarnation, so a tie must be outbid too.
+        let is_tie = incarnation == own.incarnation && claim != *self.me.claim();
+        let louder = incarnation > own.incarnation || is_tie;
         if !louder || incarnation - own.incarnation > MAX_JUMP {
             return;
         }

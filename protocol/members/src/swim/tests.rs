@@ -210,6 +210,18 @@ fn a_leave_that_is_called_off_is_believed_by_those_who_heard_of_it() {
 }
 
 #[test]
+fn another_statement_of_an_earlier_process_with_the_same_incarnation_is_outbid() {
+    let mut earlier = Swim::new(Instant::ZERO, config("b", 2), fastrand::Rng::with_seed(0));
+    earlier.leave();
+    let mut b = swim("b", 2);
+    let incarnation = earlier.me.statement().incarnation;
+    b.apply_claim(Instant::ZERO, b.me.claim().clone(), true);
+    assert_eq!(b.me.statement().incarnation, incarnation, "its own statement needs no answer");
+    b.apply_claim(Instant::ZERO, earlier.me.claim().clone(), true);
+    assert!(b.me.statement().incarnation > incarnation);
+}
+
+#[test]
 fn a_suspected_joiner_does_not_become_an_owner() {
     let (mut a, mut b) = pair();
     b.set_ready(false);
