@@ -3,6 +3,7 @@
 mod coded;
 mod disks;
 mod distant;
+mod sick;
 
 use std::os::unix::fs::FileExt as _;
 

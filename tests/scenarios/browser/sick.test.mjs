@@ -63,6 +63,20 @@ test('the overview shows an unknown remedy as text, and claims nothing once the 
 	await close(page);
 });
 
+test('a page whose machine is unfit offers one that is not', async () => {
+	const report = await node.json('/v1/summary');
+	for (const machine of report.summary.machines.slice(0, 2)) machine.state = 'unfit';
+	const page = await open(browser, `${node.url}/files/`);
+	await page.route('**/v1/summary', (route) => route.fulfill({ json: report }));
+	const banner = page.getByTestId('lost');
+	await banner.getByText('node-a cannot save files.').waitFor();
+	await banner.getByRole('link', { name: 'Open node-c' }).waitFor();
+	await banner.getByRole('button', { name: 'Stay here' }).click();
+	await page.unrouteAll({ behavior: 'wait' });
+	await banner.waitFor({ state: 'detached' });
+	await close(page);
+});
+
 test('a cluster that loses one member and then its majority says so without a reload, and is well again', async () => {
 	const [a, b, c] = cluster.nodes;
 	await a.put('sick/a.bin', randomBytes(2_200_000), 'application/octet-stream', '?durability=all');

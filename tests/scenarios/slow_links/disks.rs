@@ -11,10 +11,10 @@ use reqwest::StatusCode;
 use super::{large_chunks, owes_nothing};
 
 /// Delays every sync of a node until it is dropped.
-struct SlowDisk(Child);
+pub(super) struct SlowDisk(Child);
 
 impl SlowDisk {
-    fn new(node: &Node, millis: u32) -> Result<Self> {
+    pub(super) fn new(node: &Node, millis: u32) -> Result<Self> {
         let strace = Command::new("strace")
             .args(["-qq", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"])
             .arg(format!("inject=fsync,fdatasync:delay_enter={millis}000"))

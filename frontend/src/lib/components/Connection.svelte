@@ -1,4 +1,4 @@
-<!-- Says that the node is gone, what is tried, and where else to go. -->
+<!-- Says that the node is gone or unfit, what is tried, and where else to go. -->
 <script lang="ts">
 	import { api } from '$lib/api';
 	import { duration } from '$lib/format/format';
@@ -60,12 +60,16 @@
 			<Icon name="warn" />
 			<p><strong>Connection lost.</strong> Files cannot be opened or uploaded until it is back.</p>
 		</div>
-	{:else if lost}
+	{:else if lost || (live.isUnfit && failover.found)}
 		<div class="banner tone-bad" data-testid="lost">
 			<Icon name="warn" />
 			<p>
-				<strong>Connection lost.</strong>
-				{live.me ?? 'The machine'} has not answered for {duration(Math.max(1, (live.now - (live.lostAt ?? live.now)) / 1000))}; trying again.
+				{#if lost}
+					<strong>Connection lost.</strong>
+					{live.me ?? 'The machine'} has not answered for {duration(Math.max(1, (live.now - (live.lostAt ?? live.now)) / 1000))}; trying again.
+				{:else}
+					<strong>{live.me} cannot save files.</strong>
+				{/if}
 				{#if failover.found}
 					<span>
 						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if hasUnfinishedWork()}: this page has unfinished work{:else if failover.left !== null}: going there in {failover.left} s{/if}.
@@ -84,7 +88,7 @@
 						<a class="button small" href={failover.unconfirmedTarget(other.origin)} data-sveltekit-reload>Try {other.id}</a>
 					{/each}
 				{/if}
-				<button class="button small" onclick={() => live.retry()}>Try now</button>
+				{#if lost}<button class="button small" onclick={() => live.retry()}>Try now</button>{/if}
 			</span>
 		</div>
 	{:else if readerId === temporaryId}

@@ -1,5 +1,5 @@
 /**
- * Where to go when the node that served this page is gone.
+ * Where to go when the node that served this page is gone, or unfit.
  *
  * Nodes know no CORS, so this page cannot talk to another member: it can only see that there is one, and
  * go there as a whole, to the same screen. A page at the cluster's https or local name stays, and waits for the name to move.
@@ -23,8 +23,8 @@ class Failover {
 	others = $state.raw<{ id: string; origin: string }[]>([]);
 	/** Seconds until the page goes there by itself; null where it does not. */
 	left = $state<number | null>(null);
-	/** The loss for which this page stays: another one is asked about anew. */
-	#stays: number | null = null;
+	/** Whether this page stays until its machine works again. The next failure is asked about anew. */
+	#stays = false;
 	#looking = false;
 	/** The URL fragment that keeps this tab signed in on another member. Only a running node can issue it. */
 	#handover = $state('');
@@ -46,7 +46,7 @@ class Failover {
 	}
 
 	stay(): void {
-		this.#stays = live.lostAt;
+		this.#stays = true;
 		this.left = null;
 	}
 
@@ -69,11 +69,11 @@ class Failover {
 
 	async #tick(): Promise<void> {
 		for (const member of live.members) this.#known.set(member.id, member);
-		if (live.link === 'live' && session.signedIn && Date.now() >= this.#renewAt) void this.#renewHandover();
-		if (live.link !== 'lost' || live.lostAt === null) {
+		if (live.link === 'live' && !live.isUnfit && session.signedIn && Date.now() >= this.#renewAt) void this.#renewHandover();
+		if (!live.isUnfit && (live.link !== 'lost' || live.lostAt === null)) {
 			this.found = null;
 			this.left = null;
-			this.#stays = null;
+			this.#stays = false;
 			return;
 		}
 		if (isAtMovingName()) return;
@@ -84,7 +84,7 @@ class Failover {
 			}
 			return;
 		}
-		if (this.#stays === live.lostAt || document.hidden) return;
+		if (this.#stays || document.hidden) return;
 		if (hasUnfinishedWork()) {
 			this.left = null;
 			return;
@@ -94,7 +94,8 @@ class Failover {
 	}
 
 	async #look(): Promise<void> {
-		const others = [...this.#known.values()].filter((m) => m.id !== live.me && m.status !== 'left' && m.http_port !== 0);
+		const mayWork = (m: Member) => m.id !== live.me && m.status !== 'left' && !live.unfit.includes(m.id);
+		const others = [...this.#known.values()].filter((m) => mayWork(m) && m.http_port !== 0);
 		// Who was well when last heard of is asked first.
 		others.sort((a, b) => Number(b.status === 'alive') - Number(a.status === 'alive'));
 		const places = others.map((m) => ({ id: m.id, origin: originOf(m) })).filter((p) => p.origin !== location.origin);

@@ -63,6 +63,10 @@ class Live {
 	);
 	readonly alive = $derived(this.members.filter((m) => m.status === 'alive'));
 	readonly me = $derived(this.status?.id ?? null);
+	/** The machines that run but cannot work, by the latest summary. One whose disk hangs may refuse the next summary too. */
+	unfit = $state.raw<string[]>([]);
+	/** Whether this page's own machine is one of them. */
+	readonly isUnfit = $derived(this.link === 'live' && this.me !== null && this.unfit.includes(this.me));
 
 	#listeners = new Set<(event: ClusterEvent) => void>();
 	#abort: AbortController | null = null;
@@ -270,7 +274,10 @@ class Live {
 			this.summary = summary;
 			this.health = health;
 			this.summaryError = null;
+			this.unfit = summary.machines.filter(({ state }) => state === 'unfit').map(({ id }) => id);
 		} catch (error) {
+			const hasStoppedWorking = this.summary !== null && error instanceof ApiError && error.kind === 'not-ready';
+			if (hasStoppedWorking && this.me !== null) this.unfit = [...this.unfit, this.me];
 			this.summary = null;
 			this.summaryError = error;
 		}
