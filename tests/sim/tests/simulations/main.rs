@@ -2,6 +2,7 @@
 
 mod coding;
 mod discards;
+mod growth;
 mod guarantees;
 mod healing;
 mod membership;
