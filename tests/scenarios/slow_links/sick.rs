@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Problem, SummaryReport};
-use kepler_tests::cluster::{Cluster, Node, random_bytes};
-use kepler_tests::command::{stdout, user};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, SECRETS, random_bytes};
+use kepler_tests::command::{User, stdout};
 use kepler_tests::network::Traffic;
 use kepler_tests::waits::{eventually, try_eventually};
 use reqwest::StatusCode;
@@ -32,14 +32,15 @@ async fn is_ready_for_writes(node: &Node) -> Result<bool> {
 fn run_on_first(cluster: &Cluster, args: &[&str]) -> Result<String> {
     let folder = tempfile::tempdir()?;
     let urls = Vec::from_iter(cluster.nodes.iter().map(Node::url)).join(",");
-    let output = user(&cluster.nodes[0], folder.path()).command(args).env("KEPLER_URL", urls).output()?;
+    let user = User { url: urls, key: Some(API_TOKEN.to_owned()), folder: folder.path() };
+    let output = user.command(args).output()?;
     ensure!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     Ok(stdout(&output))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_whose_disk_hangs_is_named_and_left_out() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = Cluster::start_with(3, &SECRETS).await?;
     let [sick, healthy, _] = &cluster.nodes[..] else { anyhow::bail!("three nodes") };
     let disk = SlowDisk::new(sick, 3_600_000)?;
     eventually("its disk stalls", async || {
