@@ -342,7 +342,11 @@ impl Council {
         }
         match (request.kind, response.answer) {
             (Kind::Hello, Answer::Hello { nonce, remembered, is_unproved }) if nonce == self.proof.nonce => {
-                if remembered.is_some_and(|mark| self.is_behind(mark)) {
+                // A sole member that has forced the sender out must keep its id, or no member is left to admit either.
+                let is_removed = held.is_some_and(|held| {
+                    phase.number <= held.number() && !held.roster().members.contains_key(&from)
+                });
+                if !is_removed && remembered.is_some_and(|mark| self.is_behind(mark)) {
                     return self.replace_older_copy(storage);
                 }
                 self.proof.agree(from, response.database, is_unproved != Some(true));

@@ -86,6 +86,25 @@ fn what_was_written_after_a_backup_is_kept_though_it_goes_unnoticed() {
     }
 }
 
+#[test]
+fn a_restored_node_that_has_forced_out_the_other_of_two_takes_it_back() {
+    let a_while = Duration::from_secs(40);
+    let mut world = World::new(0, 2);
+    let backup = world.nodes[1].disk.clone();
+    world.put(0, "before", 1).unwrap();
+    world.run_for(a_while);
+    (0..2).for_each(|node| world.stop(node));
+    world.nodes[1].disk = backup;
+    world.start(1);
+    world.run_for(a_while);
+    world.forget_lost(1, 0);
+    world.start(0);
+    world.run_for(a_while);
+    // Once it is a member again, the other exposes the restore. The owner then does what health asks for.
+    world.forget_lost(0, 1);
+    assert_eq!(world.verdict(), Ok(()));
+}
+
 /// A disk is copied while its node is down. Then both copies run, each with another member.
 fn cloned(seed: u64) -> Result<(), String> {
     let mut world = World::new(seed, 3);

@@ -22,7 +22,7 @@ use kepler_types::version::{Content, Dot};
 use kepler_types::view::{Member, State, View};
 use kepler_types::wire::Message;
 
-use crate::replica::{CallId, Config, Input, Output, Replica, Request, Response, Unreachable};
+use crate::replica::{CallId, Config, Input, Operator, Output, Replica, Request, Response, Unreachable};
 use crate::swim::Announcement;
 
 /// How long a message takes.
@@ -168,6 +168,12 @@ impl World {
         self.stop(node);
         self.nodes[node].disk = MemoryStorage::new();
         self.start(node);
+    }
+
+    /// Has a node force another out of the roster. The node may refuse.
+    pub fn forget_lost(&mut self, node: usize, lost: usize) {
+        let word = Operator::ForgetLost([self.nodes[lost].id].into());
+        self.tell(node, Input::Operator(CommandId(u64::MAX), word));
     }
 
     /// Whether a node read a damaged row for this answer.
