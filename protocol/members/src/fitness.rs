@@ -190,7 +190,9 @@ impl FitnessMonitor {
     /// A machine that has no peer in its home is slow for all of them, which is no fault. An unmeasured link may be fast.
     fn has_slow_links(&self, observed: &Observations<'_>) -> bool {
         let Some(own) = self.speed.bytes_per_second else { return false };
-        let links = || self.peers(observed).map(observed.link);
+        // An unfit peer takes chunks slowly over any link.
+        let working = || self.peers(observed).filter(|peer| !observed.view.fitness(peer).is_unfit());
+        let links = || working().map(observed.link);
         let is_much_faster =
             |speed: Speed| speed.bytes_per_second.is_some_and(|theirs| theirs / u64::from(SLOWDOWN) >= own);
         let counts_for =

@@ -18,6 +18,8 @@ struct Home {
     now: Instant,
     roster: Roster,
     states: Vec<State>,
+    /// What the peers say of themselves.
+    verdicts: Vec<(NodeId, Fitness)>,
     links: Vec<Link>,
     disk: DiskObservations,
     /// How a peer answers a ping. Without an answer the ping times out.
@@ -47,6 +49,7 @@ impl Home {
             now: Instant::ZERO,
             roster,
             states: vec![State::Alive; members],
+            verdicts: Vec::new(),
             links: vec![Link::default(); members],
             disk: DiskObservations::default(),
             answer: |_| Some(FAST),
@@ -64,6 +67,7 @@ impl Home {
             }
             let members = self.states.iter().enumerate();
             let view = View::without_ring(members.map(|(index, state)| member(id(index).as_str(), *state)));
+            let view = view.with_fitness(self.verdicts.iter().copied());
             let link = |peer: NodeId| self.links[peer.as_str()[1..].parse::<usize>().unwrap()];
             let roster = Some(&self.roster);
             self.monitor.handle_tick(&Observations {
@@ -222,6 +226,14 @@ fn links_are_slow_only_if_all_are_and_the_peers_have_much_faster_ones() {
         home.answer = answer;
         assert_eq!(home.after_transfers(3), fitness, "{situation}");
     }
+}
+
+#[test]
+fn a_hung_disk_of_the_only_peer_is_not_taken_for_a_slow_link() {
+    let mut home = Home::of(2);
+    home.links.fill(link(250_000, 2));
+    home.verdicts.push((id(1), HungDisk));
+    assert_eq!(home.after_transfers(3), Fit);
 }
 
 #[test]
