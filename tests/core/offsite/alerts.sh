@@ -30,7 +30,7 @@ export KEPLER_URL=http://127.0.0.1:3003
 for number in {4..16}; do kepler alert add "$server/other/$number" >/dev/null; done
 refuses 'at most 16' kepler alert add $server/other/17
 crash 1 2
-eventually grep 'What to do: Check the power.*Saving does not work.*too few machines answer.*KeplerFS on n3' ntfy
+eventually grep 'What to do: Check the network of n3 first.*Check the power.*Saving does not work.*too few machines answer.*KeplerFS on n3' ntfy
 if grep 'Saving does not work.*KeplerFS on n3' ntfy | grep -E 'home replicas|of the roster'; then fail 'a message has jargon'; fi
 if grep -raF secret-topic kepler-data ./*.log <(kepler alert list --json); then fail 'a URL shows'; fi
 ok 'a node without a majority reports that'
