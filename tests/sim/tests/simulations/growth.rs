@@ -25,7 +25,7 @@ fn at(millis: u64) -> Instant {
 /// The slow uploads end after 34 to 44 s, and the first change comes after 35 s. So slow repair has no time to help them.
 fn growing(seed: u64, late: usize, goal: Option<Goal>) -> (Plan, Setup) {
     let chaos = Duration::from_secs(if late > 0 { 35 * (late as u64 + 2) } else { 50 });
-    let mut options = Options { nodes: 3, late, chaos, ..Options::new(seed) };
+    let mut options = Options { nodes: 3, late, chaos, heal: true, ..Options::new(seed) };
     options.copies = if goal.is_some() { &[1] } else { &[] };
     options.forms = if goal == Some(TWO.into()) { &[TWO] } else { &[] };
     let put = |number: usize| Planned {
