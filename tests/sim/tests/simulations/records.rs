@@ -115,7 +115,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found(Bug::CommitsOnce, 161, &[Invariant::InvitationAdmitsOne], runner(Records::Invitations, 3));
+    found(Bug::CommitsOnce, 24, &[Invariant::InvitationAdmitsOne], runner(Records::Invitations, 3));
 }
 
 #[test]
