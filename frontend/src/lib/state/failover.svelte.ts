@@ -23,8 +23,8 @@ class Failover {
 	others = $state.raw<{ id: string; origin: string }[]>([]);
 	/** Seconds until the page goes there by itself; null where it does not. */
 	left = $state<number | null>(null);
-	/** Whether this page stays until its machine works again. The next failure is asked about anew. */
-	#stays = false;
+	/** `live.reconnections` when the user chose to stay. A recovery ends that choice, also one between two ticks. */
+	#stayedAt: number | null = null;
 	#looking = false;
 	/** The URL fragment that keeps this tab signed in on another member. Only a running node can issue it. */
 	#handover = $state('');
@@ -46,7 +46,7 @@ class Failover {
 	}
 
 	stay(): void {
-		this.#stays = true;
+		this.#stayedAt = live.reconnections;
 		this.left = null;
 	}
 
@@ -73,7 +73,7 @@ class Failover {
 		if (!live.isUnfit && (live.link !== 'lost' || live.lostAt === null)) {
 			this.found = null;
 			this.left = null;
-			this.#stays = false;
+			this.#stayedAt = null;
 			return;
 		}
 		if (isAtMovingName()) return;
@@ -84,7 +84,7 @@ class Failover {
 			}
 			return;
 		}
-		if (this.#stays || document.hidden) return;
+		if (this.#stayedAt === live.reconnections || document.hidden) return;
 		if (hasUnfinishedWork()) {
 			this.left = null;
 			return;

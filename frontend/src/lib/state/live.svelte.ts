@@ -39,6 +39,8 @@ class Live {
 	link = $state<Link>('connecting');
 	/** When the connection was lost. */
 	lostAt = $state<number | null>(null);
+	/** How often a lost connection has come back. */
+	reconnections = 0;
 	/** Why the node refuses this page's address, if it does. */
 	refusal = $state<string | null>(null);
 	cluster = $state.raw<Cluster | null>(null);
@@ -166,6 +168,7 @@ class Live {
 					() => {
 						wait = RETRY_FIRST_MS;
 						if (this.lostAt !== null) {
+							this.reconnections++;
 							activity.note({ topic: 'connection', tone: 'good', text: 'Connected to the node again' });
 						}
 						this.link = 'live';
