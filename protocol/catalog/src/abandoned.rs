@@ -6,8 +6,11 @@
 //!
 //! A dot of an earlier log waits for every member. A dot of the current log waits for the reachable members, because the
 //! others were already away when that log began. Failed writes therefore do not pile up during an outage.
+//!
+//! A member may also gossip and not answer. Once too many dots wait for it, it is treated like one that has gone away: the
+//! log ends, its dots go on waiting, and those of the next log do not wait for that member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_types::node_id::NodeId;
@@ -20,8 +23,7 @@ use crate::message::{Check, MAX_CHECKED, Request, Response};
 use crate::storage::{Result, Storage};
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
-/// The most dots that wait. Further ones are closed at once, because each is a gap in the seen dots. A write that a snapshot
-/// has interrupted is among the first.
+/// A log ends once so many of its dots wait for a member that does not answer, because each is a gap in the seen dots.
 pub const MAX_ABANDONED: usize = 1024;
 
 /// The pause before a member is asked again.
@@ -37,6 +39,10 @@ pub(crate) struct AbandonedDots {
     answered: BTreeMap<NodeId, u64>,
     /// The members that are being asked, each with the number that follows its question.
     asked: BTreeMap<NodeId, u64>,
+    /// The members whose last question has failed.
+    silent: BTreeSet<NodeId>,
+    /// Those of them that were silent before the current log began.
+    excused: BTreeSet<NodeId>,
     retry_at: Option<Instant>,
 }
 
@@ -55,6 +61,7 @@ impl AbandonedDots {
 
     /// Leaves the waiting dots unseen for good. Their chunks are collected once the roster has dropped their database.
     pub fn forget_all(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.excused.clear();
         std::mem::take(&mut self.waiting).values().try_for_each(|dot| forget_open(storage, dot))
     }
 
@@ -70,9 +77,6 @@ impl AbandonedDots {
 impl Catalog {
     /// Gives up the dot of a write that has published nothing in this process.
     pub(crate) fn abandon(&mut self, step: &mut Step<'_>, dot: Dot) -> Result<()> {
-        if self.abandoned.waiting.len() >= MAX_ABANDONED {
-            return self.close(step.storage, dot);
-        }
         self.abandoned.insert(dot);
         self.close_abandoned(step)
     }
@@ -82,6 +86,7 @@ impl Catalog {
         if self.abandoned.waiting.is_empty() {
             return Ok(());
         }
+        self.end_crowded_log(step)?;
         let others = step.electorate.members.keys().filter(|member| **member != self.config.node);
         let mut by_all = u64::MAX;
         let mut by_reachable = u64::MAX;
@@ -89,8 +94,10 @@ impl Catalog {
         for member in others.filter(|_| !Bug::ClosesUnasked.is_planted()) {
             by_all = by_all.min(self.abandoned.answered_by(member));
             if self.is_reachable(member) {
-                by_reachable = by_reachable.min(self.abandoned.answered_by(member));
                 reachable.push(*member);
+                if !self.abandoned.excused.contains(member) {
+                    by_reachable = by_reachable.min(self.abandoned.answered_by(member));
+                }
             }
         }
         // An older copy of the database may have an outdated list of members.
@@ -108,6 +115,19 @@ impl Catalog {
             reachable.into_iter().for_each(|member| self.ask_about_abandoned(step, member));
         }
         Ok(())
+    }
+
+    /// Begins another log if too many dots of this one wait for silent members.
+    fn end_crowded_log(&mut self, step: &mut Step<'_>) -> Result<()> {
+        let AbandonedDots { waiting, silent, excused, .. } = &mut self.abandoned;
+        silent.retain(|member| step.electorate.members.contains_key(member));
+        excused.retain(|member| silent.contains(member));
+        let log = self.dots.peek().origin;
+        if silent == excused || waiting.values().filter(|dot| dot.origin == log).count() < MAX_ABANDONED {
+            return Ok(());
+        }
+        excused.clone_from(silent);
+        self.dots.renew(step.storage, step.now, &mut self.rng)
     }
 
     fn close(&mut self, storage: &mut dyn Storage, dot: Dot) -> Result<()> {
@@ -137,8 +157,10 @@ impl Catalog {
         let Some(next) = self.abandoned.asked.remove(&member) else { return Ok(()) };
         let Ok(Response::Testified(testimony)) = response else {
             self.abandoned.retry_at.get_or_insert(step.now + RETRY);
+            self.abandoned.silent.insert(member);
             return Ok(());
         };
+        self.abandoned.silent.remove(&member);
         // These were published after all. Anti-entropy brings their versions.
         let is_known = |_: &u64, dot: &mut Dot| testimony.held.contains(dot) || testimony.gone.contains(dot);
         for (_, dot) in self.abandoned.waiting.extract_if(.., is_known) {

@@ -96,6 +96,11 @@ impl Dots {
             }
             self.budget_whole_at = budget_whole_at;
         }
+        self.renew(storage, now, rng)
+    }
+
+    /// Begins a log that this process cannot have used before a rollback.
+    pub fn renew(&mut self, storage: &mut dyn Storage, now: Instant, rng: &mut fastrand::Rng) -> Result<()> {
         // A snapshot repeats the generator's numbers, but not the exact time of an event.
         rng.seed(rng.get_seed() ^ now.as_micros());
         self.begin_anew(storage, rng)

@@ -46,21 +46,32 @@ fn a_dot_waits_for_an_absent_member_unless_its_write_began_in_the_outage() {
     assert!(is_closed(&net, before));
 }
 
+fn fail_write(net: &mut Net) -> Dot {
+    let dot = begin(net);
+    abort(net, dot);
+    dot
+}
+
 #[test]
-fn only_so_many_dots_wait_for_a_member_that_does_not_answer() {
+fn above_the_cap_the_log_ends_and_none_of_its_dots_is_closed_without_the_silent_member() {
     let mut net = Net::new(2, 3, 3);
+    let long_upload = begin(&mut net);
     net.crash(2);
-    let mut dots = Vec::new();
-    for _ in 0..=MAX_ABANDONED {
-        let dot = begin(&mut net);
-        abort(&mut net, dot);
-        dots.push(dot);
-    }
+    let mut dots = Vec::from_iter((0..MAX_ABANDONED).map(|_| fail_write(&mut net)));
+    abort(&mut net, long_upload);
+    dots.push(long_upload);
+    net.run_for(2 * A_WHILE);
+    let later = fail_write(&mut net);
     net.run_for(A_WHILE);
-    let closed = Vec::from_iter(dots.iter().copied().filter(|dot| is_closed(&net, *dot)));
-    assert_eq!(closed, [dots[MAX_ABANDONED]]);
+    assert!(!dots.iter().any(|dot| is_closed(&net, *dot)));
+    assert!(later.origin != long_upload.origin && is_closed(&net, later), "further dots do not pile up");
 
     net.start(2);
     net.run_for(A_WHILE);
     assert!(dots.into_iter().all(|dot| is_closed(&net, dot)));
+
+    net.crash(2);
+    let after_its_answer = fail_write(&mut net);
+    net.run_for(A_WHILE);
+    assert!(!is_closed(&net, after_its_answer));
 }
