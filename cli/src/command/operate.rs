@@ -54,7 +54,7 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
 
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
-    let rejoining = if lost { awaiting_readmission(client, nodes).await? } else { Vec::new() };
+    let rejoining = if lost { awaiting_readmission(client, nodes).await } else { Vec::new() };
     let request = async |node: Vec<NodeId>| client.call(ForgetNode { node, lost }).send().await;
     let together = match request(nodes.to_vec()).await {
         // An earlier release takes one member at a time.
@@ -90,10 +90,12 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
 }
 
 /// Those of `nodes` that run and wait to be admitted, as after a restore. Forgetting them is the way to take them back.
-async fn awaiting_readmission(client: &Client, nodes: &[NodeId]) -> Result<Vec<NodeId>> {
-    let cluster = client.call(GetCluster).send().await?;
+///
+/// This only chooses the wording. Without an answer there are none, so that each gets the warning about its secrets.
+async fn awaiting_readmission(client: &Client, nodes: &[NodeId]) -> Vec<NodeId> {
+    let Ok(cluster) = client.call(GetCluster).send().await else { return Vec::new() };
     let joining = cluster.members.iter().filter(|member| member.status == Status::Joining);
-    Ok(joining.map(|member| member.id).filter(|id| nodes.contains(id)).collect())
+    joining.map(|member| member.id).filter(|id| nodes.contains(id)).collect()
 }
 
 fn warn_of_secrets(output: &Output, node: NodeId) {
