@@ -182,7 +182,14 @@ impl<P: Process> Run<P> {
         let mut needed = majority_of(replicas);
         // Chunks have the copies of the roster that the node held when it decided to answer.
         let fewest = self.began_with.remove(&operation).unwrap_or(usize::MAX).min(process.copies());
-        let placed_for = if self.rosters.is_held_since(place, decided) { fewest } else { process.copies() };
+        let placed_for = if self.rosters.is_held_since(place, decided) {
+            fewest
+        } else if process.redundancy().scheme().is_some() {
+            // A coded cluster survives a lost disk, however few copies it is set to.
+            process.copies().max(replicas.min(2))
+        } else {
+            process.copies()
+        };
         let needed_chunks = self.weakest(majority_of(placed_for.max(1)));
         // What was durable and is lost since the operation began had been durable all the same, and so
         // had what a node that leaves has given away since.

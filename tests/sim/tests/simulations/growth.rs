@@ -14,6 +14,8 @@ use kepler_testkit::effort::{seeds, sweep};
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
+use crate::coding::TWO;
+
 fn at(millis: u64) -> Instant {
     Instant::ZERO + Duration::from_millis(millis)
 }
@@ -25,6 +27,7 @@ fn growing(seed: u64, late: usize, goal: Option<Goal>) -> (Plan, Setup) {
     let chaos = Duration::from_secs(if late > 0 { 35 * (late as u64 + 2) } else { 50 });
     let mut options = Options { nodes: 3, late, chaos, heal: true, ..Options::new(seed) };
     options.copies = if goal.is_some() { &[1] } else { &[] };
+    options.forms = if goal == Some(TWO.into()) { &[TWO] } else { &[] };
     let put = |number: usize| Planned {
         at: at(number as u64 * 50),
         place: 0,
@@ -40,7 +43,7 @@ fn growing(seed: u64, late: usize, goal: Option<Goal>) -> (Plan, Setup) {
 
 #[test]
 fn a_write_has_the_durability_of_the_cluster_in_which_it_is_published() {
-    let table = [(2, None), (0, Some(Goal::copies(3)))];
+    let table = [(2, None), (0, Some(Goal::copies(3))), (0, Some(TWO.into()))];
     sweep(table, &seeds(20, 1), |(late, goal), seed| {
         let (plan, setup) = growing(seed, late, goal);
         let sound = run(&plan, setup).violations;
