@@ -190,7 +190,7 @@ impl Responder {
             Some(api::Unclaimed { counting: true, ..api::Unclaimed::default() })
         });
         if let Err(error) = self.add_restore(&health, &mut condition).await {
-            warn!(%error, "health lacks whether the database was restored");
+            condition.restore_check_failure = Some(error.to_string());
         }
         health.standing = self.roster_status.borrow().report(&self.me);
         health.host = Some(self.own_host().await);
@@ -217,6 +217,7 @@ impl Responder {
         }
         let newer_copy = self.store.disks().newer_database_copy().await?;
         condition.newer_database_copy = newer_copy.map(|path| path.display().to_string());
+        condition.restore_check_failure = self.store.disks().restore_check_failure();
         Ok(())
     }
 

@@ -182,6 +182,8 @@ pub(crate) struct State {
     pub copy_failure: Option<Failure>,
     /// As of the last scan.
     pub newer_copy: Option<Arc<NewerCopy>>,
+    /// Why that scan may have missed a newer copy.
+    pub restore_check_failure: Option<String>,
     /// Its folder `adopted/`, as of the last scan.
     pub adoption: Option<Adoption>,
 }
@@ -248,6 +250,7 @@ impl Disk {
             outage: Outage::default(),
             copy_failure: None,
             newer_copy: None,
+            restore_check_failure: None,
             adoption: None,
         };
         Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })

@@ -96,10 +96,18 @@ impl Disks {
         Ok(found.iter().find(|copy| !writes.is_superset(&copy.writes)).map(|copy| copy.path.clone()))
     }
 
-    /// Looks for such a copy on a disk. Blocks.
+    /// Why a disk may have a newer copy that was not found.
+    pub fn restore_check_failure(&self) -> Option<String> {
+        self.blobs.disks().others().into_iter().find_map(|disk| disk.state().restore_check_failure)
+    }
+
+    /// Looks for a newer copy on a disk. Blocks.
     pub(super) fn look_for_newer_copy(&self, disk: &Disk) -> Result<(), DatabaseError> {
-        let newest = self.db.read_now(|db| Ok(merge::newer_copies(db, disk).pop()))?;
-        disk.update(|state| state.newer_copy = newest.map(Arc::new));
+        let mut search = self.db.read_now(|db| Ok(merge::newer_copies(db, disk)))?;
+        disk.update(|state| {
+            state.newer_copy = search.newer.pop().map(Arc::new);
+            state.restore_check_failure = search.failure;
+        });
         Ok(())
     }
 
@@ -178,6 +186,9 @@ impl Disks {
         }
         sync_folder(&layout.database_copies())?;
         self.remove_unused_mirrors(disk);
+        if state.restore_check_failure.is_some() {
+            self.look_for_newer_copy(disk)?;
+        }
         Ok(path)
     }
 }

@@ -76,6 +76,7 @@ async fn the_files_and_deletions_of_a_newer_copy_come_back_and_the_older_databas
         }
         assert!(store.unclaimed().evidence().restored.is_some());
         assert_eq!(store.disks().newer_database_copy().await.unwrap(), None);
+        assert_eq!(store.disks().restore_check_failure(), None);
         store.close().await;
         let [older] = &older_databases(dir)[..] else { panic!("{:?}", older_databases(dir)) };
         assert_eq!(names_in(older), ["kept", "deleted"]);
@@ -92,6 +93,7 @@ async fn a_damaged_copy_deletes_nothing_and_is_reported_while_the_one_before_it_
     let store = start(dir.path()).await;
     assert_eq!(names(&store).await, ["deleted", "kept", "second"]);
     assert_eq!(store.disks().newer_database_copy().await.unwrap().as_ref(), Some(&copies[1]));
+    assert!(store.disks().restore_check_failure().unwrap().contains("node-a-2999.db"));
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use kepler_api::{Adopted, DiskState, DiskStatus, HealthProblem, HealthStatus, No
 use kepler_types::node_id::NodeId;
 
 use super::lost_majority::LostMajority;
-use super::{Facts, Findings, count, listed, note};
+use super::{Facts, Findings, NodeCondition, count, listed, note};
 use crate::unclaimed;
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
@@ -42,6 +42,12 @@ fn restores(facts: &Facts<'_>, findings: &mut Findings) {
                  files from that disk"
             );
             let problem = HealthProblem::new(ProblemKind::NEWER_DATABASE_COPY, HealthStatus::Degraded, text);
+            findings.push(problem.on(*node).remedy(remedy));
+        }
+        if let Some(why) = &condition.restore_check_failure {
+            let text = format!("{node} cannot check whether its database lacks later files: {why}");
+            let remedy = format!("Check its disks. Move a damaged copy off its disk, and restart {node}");
+            let problem = HealthProblem::new(ProblemKind::DATABASE_COPY, HealthStatus::Degraded, text);
             findings.push(problem.on(*node).remedy(remedy));
         }
         let Some(restore) = condition.restore else { continue };
@@ -102,8 +108,7 @@ fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Find
     let is_counting = nodes.iter().flat_map(|node| &node.unclaimed).any(|report| report.counting);
     let amount =
         format!("{} in {}", ByteSize(plan.bytes), count(plan.chunks, "copy or shard|copies and shards"));
-    let is_restored =
-        facts.conditions.values().any(|it| it.restore.is_some() || it.newer_database_copy.is_some());
+    let is_restored = facts.conditions.values().any(NodeCondition::may_be_restored);
     match plan.refusal {
         // These chunks are probably files that the owner still wants, so a release is not mentioned.
         _ if is_restored && plan.chunks > 0 => {

@@ -52,12 +52,20 @@ pub struct NodeCondition {
     #[n(11)]
     #[cbor(default, skip_if = "BTreeSet::is_empty")]
     pub unreached: BTreeSet<NodeId>,
+    /// Why it cannot tell whether its database was restored.
+    #[n(12)]
+    pub restore_check_failure: Option<String>,
     /// The asking node takes this from gossip, because an unfit member may not answer.
     #[cbor(skip)]
     pub fitness: Fitness,
 }
 
 impl NodeCondition {
+    /// Whether its chunks without names may belong to files that a restore has hidden.
+    pub(super) const fn may_be_restored(&self) -> bool {
+        self.restore.is_some() || self.newer_database_copy.is_some() || self.restore_check_failure.is_some()
+    }
+
     /// Releases before 0.5.0 report these facts only as texts. Their words are final, whatever this release says.
     fn of_earlier_release(waiting: &[Waiting]) -> Self {
         let awaits = |what: &str| waiting.iter().any(|wait| wait.what == what);
@@ -145,6 +153,7 @@ mod tests {
                 newer_database_copy: Some("a".to_owned()),
                 ..NodeCondition::default()
             },
+            NodeCondition { restore_check_failure: Some("a".to_owned()), ..NodeCondition::default() },
         ];
         let kind = |condition: &NodeCondition| format!("{condition:?}");
         let write = |condition: &NodeCondition| minicbor::to_vec(condition).unwrap();

@@ -7,7 +7,7 @@
 //! restore is recorded, so that the chunks of the files that the merge deletes come under a hold.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use kepler_api::DiskId;
@@ -43,7 +43,7 @@ pub(crate) fn merge_newer_copies(db: &mut Connection, blobs: &Blobs) -> Result<(
     let mut is_older_kept = false;
     for disk in blobs.disks().others() {
         // The latest is usually the last, and makes the others needless.
-        for NewerCopy { path, .. } in newer_copies(db, &disk).into_iter().rev() {
+        for NewerCopy { path, .. } in newer_copies(db, &disk).newer.into_iter().rev() {
             restored::note_restored(db)?;
             match merge(db, &path, blobs, is_older_kept) {
                 Ok(has_merged) => is_older_kept |= has_merged,
@@ -56,26 +56,48 @@ pub(crate) fn merge_newer_copies(db: &mut Connection, blobs: &Blobs) -> Result<(
     Ok(())
 }
 
-/// The copies on a disk that have writes which `db` lacks, by name. Blocks.
-pub(crate) fn newer_copies(db: &Connection, disk: &Disk) -> Vec<NewerCopy> {
-    let state = disk.state();
-    if disk.id == DiskId::DATA_DIR || !state.condition.is_readable() {
-        return Vec::new();
-    }
-    let paths = database_copies(&state.layout).unwrap_or_else(|error| {
-        warn!("cannot tell whether a disk has a newer copy of the database: {:#}", anyhow::Error::new(error));
-        Vec::new()
-    });
-    let mut newer = Vec::new();
-    for path in paths {
-        match writes_if_newer(db, disk, &path) {
-            Ok(writes) => newer.extend(writes.map(|writes| NewerCopy { path, writes })),
+/// The result of comparing a disk's copies with the database.
+#[derive(Default)]
+pub(crate) struct CopySearch {
+    /// The copies with writes that the database lacks, by name.
+    pub newer: Vec<NewerCopy>,
+    /// Why there may be further ones.
+    pub failure: Option<String>,
+}
+
+impl CopySearch {
+    /// Adds the result for one file: its writes, if it is newer.
+    pub fn add(&mut self, path: PathBuf, compared: Result<Option<Seen>>) {
+        match compared {
+            Ok(writes) => self.newer.extend(writes.map(|writes| NewerCopy { path, writes })),
+            // A new copy has just replaced it.
+            Err(_) if matches!(fs::exists(&path), Ok(false)) => {}
             Err(error) => {
-                warn!(path = %path.display(), "cannot tell whether a database copy is newer: {error:#}")
+                let failure = format!("cannot read {}: {error:#}", path.display());
+                warn!("cannot tell whether the database was restored: {failure}");
+                self.failure = Some(failure);
             }
         }
     }
-    newer
+}
+
+/// Compares the copies on a disk with `db`. Blocks.
+pub(crate) fn newer_copies(db: &Connection, disk: &Disk) -> CopySearch {
+    let mut search = CopySearch::default();
+    let state = disk.state();
+    if disk.id == DiskId::DATA_DIR || !state.condition.is_readable() {
+        return search;
+    }
+    match database_copies(&state.layout) {
+        Ok(paths) => {
+            for path in paths {
+                let compared = writes_if_newer(db, disk, &path);
+                search.add(path, compared);
+            }
+        }
+        Err(error) => search.add(state.layout.database_copies(), Err(error.into())),
+    }
+    search
 }
 
 fn writes_if_newer(db: &Connection, disk: &Disk, path: &Path) -> Result<Option<Seen>> {

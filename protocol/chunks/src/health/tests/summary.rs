@@ -361,3 +361,17 @@ fn files_that_a_restore_has_left_without_names_are_reported_and_no_release_is_ad
         }
     }
 }
+
+#[test]
+fn a_failed_check_for_a_restore_is_reported_and_no_release_is_advised() {
+    let roster = roster(1, 1);
+    let condition =
+        NodeCondition { restore_check_failure: Some("bad sector".to_owned()), ..NodeCondition::default() };
+    let health = health_with(&roster, &[], &[(id("n0"), condition)].into(), |_, node| {
+        node.unclaimed = Some(kepler_api::Unclaimed { chunks: 1, bytes: 5, ..Default::default() });
+    });
+    let report = report(&roster, health, 1 << 30);
+    let [problem] = report.summary.other_problems[..] else { panic!("{report:?}") };
+    assert!(report.health.problems[problem].text.contains("bad sector"));
+    assert!(!format!("{report:?}").contains("release"), "{report:?}");
+}
