@@ -150,7 +150,14 @@ impl Node {
         }
         // A file has two chunks.
         report.room_left = room.load().room.filter(|left| *left < 2 * CHUNK_BYTES);
-        report.standing = Some(Standing { waiting_for: self.ready().err(), ..Standing::default() });
+        let council = self.replica.council();
+        let own_entry = council.roster().and_then(|roster| roster.members.get(&self.seat.id));
+        report.standing = Some(Standing {
+            roster: council.roster().map_or(0, |roster| roster.number),
+            is_registered: own_entry.is_some_and(|entry| entry.database == council.database()),
+            waiting_for: self.ready().err(),
+            ..Standing::default()
+        });
         let write_failure = room.disk.is_read_only.then(|| "read-only".to_owned());
         NodeReport {
             health: report,

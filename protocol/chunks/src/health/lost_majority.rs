@@ -54,7 +54,7 @@ impl LostMajority {
     }
 
     /// Whether no name has a majority of its voters. In a large cluster, some still have one.
-    pub fn stops_all_writes(&self, roster: &Roster) -> bool {
+    fn stops_all_writes(&self, roster: &Roster) -> bool {
         names_without_majority(roster, &(&self.replaced | &self.silent)) >= ALL_NAMES
     }
 

@@ -100,10 +100,8 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
 fn is_covered(problem: &HealthProblem, machines: &Machines, health: &Health) -> bool {
     let is_any_away = !machines.away.is_empty() || machines.lost_majority.is_some();
     let is_any_of = |kinds: &[ProblemKind]| kinds.contains(&problem.kind);
-    let replaced = machines.lost_majority.as_ref().map(|lost| &lost.replaced);
     if problem.kind == ProblemKind::MEMBER_AWAY {
-        let is_replaced = |node| replaced.is_some_and(|replaced| replaced.contains(&node));
-        problem.node.is_some_and(|node| machines.away.contains(&node) || is_replaced(node))
+        problem.node.is_some_and(|node| machines.away.contains(&node) || machines.restored.contains(&node))
     } else if problem.kind == ProblemKind::COMPARING {
         health.nodes.iter().all(|node| node.comparing_secs < Some(USUAL_COMPARISON_SECS))
     } else if problem.kind == ProblemKind::CLEANUP_WAITING {

@@ -22,6 +22,11 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         Some(_) if machines.is_isolated => {
             FilesAnswer::new(Unknown, Warn, format!("{} cannot check the files.", facts.me))
         }
+        Some(_) if machines.restored.contains(&facts.me) => {
+            let text =
+                format!("Until {} is readmitted, it may lack newer files and show deleted ones.", facts.me);
+            FilesAnswer::new(Unknown, Warn, text)
+        }
         Some(roster) => {
             out_of_reach(roster, machines, health).unwrap_or_else(|| by_margin(roster, machines, health))
         }

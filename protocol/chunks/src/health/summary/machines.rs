@@ -36,6 +36,8 @@ pub(super) struct Machines {
     pub with_full_database: BTreeSet<NodeId>,
     /// Those with a disk that cannot be read.
     pub with_missing_disk: BTreeSet<NodeId>,
+    /// Those that answer from a restored or new database, while too few others run to readmit them.
+    pub restored: BTreeSet<NodeId>,
     /// Set if machines were restored, and too few others are left to readmit them.
     pub lost_majority: Option<LostMajority>,
     /// Whether this node's own links keep it from asking the others.
@@ -54,12 +56,12 @@ impl Machines {
         let write_failures =
             health.problems.iter().filter(|problem| problem.kind == ProblemKind::WRITES_FAILING);
         let lost_majority = LostMajority::find(facts.roster, &health.nodes);
+        let restored = match &lost_majority {
+            Some(lost) => lost.replaced.clone(),
+            None => restored_without_survivor(facts, health),
+        };
         Self {
-            all: health
-                .nodes
-                .iter()
-                .map(|node| presence(facts, health, node, lost_majority.as_ref()))
-                .collect(),
+            all: health.nodes.iter().map(|node| presence(facts, health, node, &restored)).collect(),
             away: those(&|node| !node.answered),
             missing: &members - &present,
             voting: &members & &ready,
@@ -67,6 +69,7 @@ impl Machines {
             unwritable: write_failures.filter_map(|problem| problem.node).collect(),
             with_full_database: those(&|node| node.disks.iter().any(has_full_database)),
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
+            restored,
             lost_majority,
             is_isolated: health.problems.iter().any(|problem| {
                 problem.kind == ProblemKind::NO_MAJORITY && problem.subject == fitness::ISOLATED
@@ -81,11 +84,18 @@ impl Machines {
         if sentences.len() > MOST_NAMED {
             sentences = vec![format!("{} of {} machines are not running.", sentences.len(), self.all.len())];
         }
-        if let Some(LostMajority { replaced, .. }) = &self.lost_majority {
-            let was = verb(replaced.len() as u64, "was", "were");
-            let its = verb(replaced.len() as u64, "its", "their");
-            sentences
-                .push(format!("{} {was} restored to an earlier state, or lost {its} data.", named(replaced)));
+        let starting = self.all.iter().filter(|machine| machine.state == MachineState::Starting);
+        let starting: BTreeSet<NodeId> = starting.map(|machine| machine.id).collect();
+        if !starting.is_empty() {
+            sentences.push(format!("{} starting.", they_are(&starting)));
+        }
+        if !self.restored.is_empty() {
+            let was = verb(self.restored.len() as u64, "was", "were");
+            let its = verb(self.restored.len() as u64, "its", "their");
+            sentences.push(format!(
+                "{} {was} restored to an earlier state, or lost {its} data.",
+                named(&self.restored)
+            ));
         }
         sentences
     }
@@ -117,6 +127,26 @@ pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
     format!("{} {}", named(nodes), verb(nodes.len() as u64, "is", "are"))
 }
 
+fn is_registered(node: &NodeHealth) -> bool {
+    node.standing.as_ref().is_some_and(|standing| standing.is_registered)
+}
+
+/// The members that the roster lists with another database, if no member with its registered one answers.
+fn restored_without_survivor(facts: &SummaryFacts<'_>, health: &Health) -> BTreeSet<NodeId> {
+    let Some(roster) = facts.roster else { return BTreeSet::new() };
+    let answering =
+        health.nodes.iter().filter(|node| node.answered && roster.members.contains_key(&node.node));
+    let mut restored = BTreeSet::new();
+    for node in answering {
+        match &node.standing {
+            // A report without a roster may be from just before its admission.
+            Some(standing) if standing.roster > 0 && !standing.is_registered => restored.insert(node.node),
+            _ => return BTreeSet::new(),
+        };
+    }
+    restored
+}
+
 fn has_full_database(disk: &DiskStatus) -> bool {
     disk.id == Some(DiskId::DATA_DIR) && disk.state == DiskState::Full && disk.free < DATABASE_ROOM
 }
@@ -146,7 +176,7 @@ fn presence(
     facts: &SummaryFacts<'_>,
     health: &Health,
     node: &NodeHealth,
-    lost: Option<&LostMajority>,
+    restored: &BTreeSet<NodeId>,
 ) -> MachinePresence {
     let id = node.node;
     if facts.view.fitness(&id).is_unfit() {
@@ -160,7 +190,9 @@ fn presence(
     }
     let state = match state_in_gossip(facts, node) {
         Some(State::Leaving | State::Left) => MachineState::Leaving,
-        _ if lost.is_some_and(|lost| lost.replaced.contains(&id)) => MachineState::Restored,
+        _ if restored.contains(&id) => MachineState::Restored,
+        // It lacks only its majority.
+        _ if !restored.is_empty() && is_registered(node) => MachineState::Running,
         _ if is_ready(facts, node) => MachineState::Running,
         _ => MachineState::Starting,
     };
@@ -175,7 +207,6 @@ fn absence(facts: &SummaryFacts<'_>, machine: &MachinePresence) -> Option<String
         (MachineState::SwitchedOff, None) => format!("{id} is switched off."),
         (MachineState::Unreachable, Some(ago)) => format!("{id} stopped answering {ago}."),
         (MachineState::Unreachable, None) => format!("{id} does not answer."),
-        (MachineState::Starting, _) => format!("{id} is starting."),
         _ => return None,
     })
 }

@@ -68,7 +68,9 @@ fn verdict(
         || (&with_room - full_databases).len() < needed;
     let is_on_ring = |node: &&NodeId| facts.view.member(node).is_some_and(|it| it.state.is_on_ring());
 
-    if machines.lost_majority.as_ref().is_some_and(|lost| lost.stops_all_writes(roster)) {
+    if !machines.restored.is_empty()
+        && names_without_majority(roster, &(&machines.restored | &machines.missing)) >= ALL_NAMES
+    {
         (Stopped, "Saving does not work.")
     } else if blocked_by_absence >= ALL_NAMES || present.len() < needed {
         (Stopped, "Saving does not work, because too few machines are running.")

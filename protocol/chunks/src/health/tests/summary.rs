@@ -334,6 +334,33 @@ fn both_of_two_machines_say_that_one_was_restored_and_name_the_command_first() {
 }
 
 #[test]
+fn two_restored_machines_say_so_with_and_without_the_third() {
+    let restored = "n1 and n2 were restored to an earlier state, or lost their data. Saving does not work.";
+    for (down, absence, action) in
+        [(&[][..], "", "readmit-machines"), (&[0][..], "n0 does not answer. ", "start-machine")]
+    {
+        let mut health = with_restored_machines(3, down);
+        if let Some(standing) = &mut health.nodes[0].standing {
+            standing.waiting_for = Some("a majority".to_owned());
+        }
+        let report = report_with(&roster(3, 3), health, 1 << 30, |facts| facts.me = id("n1"));
+        assert_eq!(report.summary.saving.text, format!("{absence}{restored}"));
+        assert_eq!(report.summary.files.state, FilesState::Unknown);
+        assert_eq!(actions(&report), [action]);
+    }
+}
+
+#[test]
+fn machines_that_are_starting_are_not_counted_as_stopped() {
+    let health = health(3, &[], |_, node| {
+        let waiting_for = Some("the others".to_owned());
+        node.standing = Some(Standing { roster: 1, is_registered: true, waiting_for, ..Standing::default() });
+    });
+    let saving = report(&roster(3, 3), health, 1 << 30).summary.saving;
+    assert!(saving.text.starts_with("3 machines are starting."), "{saving:?}");
+}
+
+#[test]
 fn a_machine_that_is_off_is_to_be_started_before_a_restored_one_is_readmitted() {
     let report = report(&roster(3, 3), with_restored_machines(3, &[1]), 1 << 30);
     assert_eq!(report.summary.saving.state, SavingState::Stopped);
