@@ -304,6 +304,7 @@ impl Node {
         in_time(goodbye, "could not announce the shutdown to other members").await;
         in_time(tasks.finish(), "some tasks did not finish in time").await;
         in_time(swarm.shutdown(), "the swarm did not close in time").await;
+        in_time(database_copies::stamp_last_changes(&store), "a chunk disk did not answer in time").await;
         in_time(store.close(), "the store did not close in time").await;
         served.and(s3_served).context("serve HTTP")?;
         if let Some(reason) = failure {

@@ -115,6 +115,11 @@ impl Layout {
         self.root.join("database-copies")
     }
 
+    /// On a folder of `CHUNK_DIRS`: the writes that the database knew after its last change of a file.
+    pub(crate) fn database_stamp(&self) -> PathBuf {
+        self.root.join("database-stamp")
+    }
+
     /// On a disk from another node: that node's database, and its chunks that this node no longer needs.
     pub(crate) fn adopted(&self) -> PathBuf {
         self.root.join("adopted")

@@ -36,6 +36,7 @@ use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
 use crate::recovery::copies::merge::merge_newer_copies;
+use crate::recovery::copies::stamp::record_later_stamps;
 use crate::recovery::upkeep::{index_packs, index_unknown_disks};
 use crate::recovery::{check, rescue};
 use crate::writer::{IDLE_TICK, Parts, Writer};
@@ -285,6 +286,12 @@ fn take_over(
     let is_older = restored::examine(&transaction, noted, unnoted, last_write)?;
     // An old copy lacks the rows of later chunks, even if it was closed cleanly.
     let unclean = unclean || is_older && found == DatabaseCondition::Whole;
+    // A repaired database lacks writes too, but the other members bring those back.
+    let is_intact = found == DatabaseCondition::Whole && !is_damaged;
+    let has_later_stamp = record_later_stamps(&transaction, blobs)?;
+    if has_later_stamp && is_intact {
+        restored::note_restored(&transaction)?;
+    }
     let unfinished = finish_deletions(&transaction, blobs)?;
     if unfinished > 0 {
         info!(chunks = unfinished, "finished interrupted deletions");
@@ -294,8 +301,7 @@ fn take_over(
     set_meta(&transaction, "clean", 0)?;
     transaction.commit()?;
     rescue::number(layout)?;
-    // A repaired database lacks writes too, but the other members bring those back.
-    if found == DatabaseCondition::Whole && !is_damaged {
+    if is_intact {
         merge_newer_copies(&mut connection, blobs)?;
     }
     Ok(OpenDatabase { connection, clock, fresh, anew: found != DatabaseCondition::Whole, epoch, unclean })

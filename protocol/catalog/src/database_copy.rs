@@ -7,8 +7,10 @@
 //! restored from the time of the copy, and the other members judge it by that. If several nodes were restored, the one with
 //! the latest copy exposes the others, so that its deletions hold although their tombstones are collected.
 
+use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version};
+use minicbor::{Decode, Encode};
 
 use crate::history::changes;
 use crate::roster::council::{stored_cluster, stored_database, stored_mark, stored_roster_number};
@@ -26,6 +28,36 @@ const JOINED_TABLES: [Table; 5] =
 const VOTING_TABLES: [Table; 5] =
     [Table::Catalog, Table::Council, Table::Reservation, Table::Vote, Table::Mark];
 
+/// How far a database has come: enough to tell which of two is newer.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct DatabaseState {
+    #[n(0)]
+    cluster: Option<ClusterId>,
+    #[n(1)]
+    database: Option<DatabaseId>,
+    #[n(2)]
+    roster: u64,
+    #[n(3)]
+    mark: u64,
+    /// See [`known_writes`].
+    #[n(4)]
+    pub writes: Seen,
+}
+
+impl DatabaseState {
+    /// The present state of `storage`.
+    pub fn of(storage: &dyn Storage) -> Result<Self> {
+        Ok(Self {
+            cluster: stored_cluster(storage)?,
+            database: stored_database(storage)?,
+            roster: stored_roster_number(storage)?,
+            mark: stored_mark(storage)?,
+            writes: known_writes(storage)?,
+        })
+    }
+}
+
 /// How a copy of the same node's database relates to the one in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyRelation {
@@ -42,22 +74,22 @@ pub enum CopyRelation {
 impl CopyRelation {
     /// Compares the two. It reads no published version.
     pub fn of(copy: &dyn Storage, ours: &dyn Storage) -> Result<Self> {
-        let cluster = stored_cluster(ours)?;
-        if cluster.is_none() || stored_cluster(copy)? != cluster {
-            return Ok(Self::Unrelated);
+        Ok(Self::between(&DatabaseState::of(copy)?, &DatabaseState::of(ours)?))
+    }
+
+    /// Compares two recorded states.
+    pub fn between(copy: &DatabaseState, ours: &DatabaseState) -> Self {
+        if ours.cluster.is_none() || copy.cluster != ours.cluster {
+            return Self::Unrelated;
         }
-        let our_roster = stored_roster_number(ours)?;
-        let its_roster = stored_roster_number(copy)?;
-        if stored_database(copy)? != stored_database(ours)? && its_roster <= our_roster {
-            return Ok(Self::Unrelated);
+        if copy.database != ours.database && copy.roster <= ours.roster {
+            return Self::Unrelated;
         }
-        let our_writes = known_writes(ours)?;
-        let its_writes = known_writes(copy)?;
-        if our_writes.is_superset(&its_writes) {
-            return Ok(Self::Covered);
+        if ours.writes.is_superset(&copy.writes) {
+            return Self::Covered;
         }
-        let has_later_votes = (its_roster, stored_mark(copy)?) > (our_roster, stored_mark(ours)?);
-        Ok(if has_later_votes && its_writes.is_superset(&our_writes) { Self::Later } else { Self::Diverged })
+        let has_later_votes = (copy.roster, copy.mark) > (ours.roster, ours.mark);
+        if has_later_votes && copy.writes.is_superset(&ours.writes) { Self::Later } else { Self::Diverged }
     }
 
     /// Whether the copy has anything to merge.

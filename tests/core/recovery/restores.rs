@@ -71,6 +71,26 @@ async fn a_restored_system_disk_gets_its_files_and_deletions_back_from_the_data_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restored_system_disk_is_reported_without_a_database_copy() -> Result<()> {
+    let mut cluster = Cluster::start_with(0, &with(&[])).await?;
+    let disk = add_disk(cluster.prepare()?)?;
+    cluster.nodes[0].set("DATABASE_COPY_INTERVAL_SECS", "0");
+    cluster.nodes[0].start()?;
+    cluster.settle().await?;
+    let node = &mut cluster.nodes[0];
+    await_summary(node, |report| report.summary.files.state == FilesState::OneCopy).await?;
+    let operator = Operator::of(node)?;
+    take_image(&operator, node)?;
+    node.put("later", "small").await?;
+    eventually("the stamp", async || disk.join("database-stamp").exists()).await?;
+    restore_image(&operator, node)?;
+
+    let report = await_summary(node, |report| report.summary.files.text.contains("lost their names")).await?;
+    ensure!(report.health.reasons.iter().all(|reason| !reason.contains("release")), "{report:#?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_restored_machine_of_two_saves_again_after_the_command_of_the_summary() -> Result<()> {
     let mut cluster = Cluster::start_with(2, &with(&[])).await?;
     let operator = Operator::of(&cluster.nodes[0])?;

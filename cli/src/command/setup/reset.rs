@@ -26,12 +26,13 @@ const DISK_MARKER: &str = "kepler-disk.json";
 
 /// What a node creates in its folders, beside the side files of the database. `adopted/` stays, since it may hold files
 /// that the cluster does not know.
-const NODE_FILES: [&str; 15] = [
+const NODE_FILES: [&str; 16] = [
     "chunks",
     "packs",
     "sealed-packs",
     "quarantine",
     "database-copies",
+    "database-stamp",
     "thumbnail-cache",
     "kepler.db",
     "identity.key",

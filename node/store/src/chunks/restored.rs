@@ -3,7 +3,7 @@
 //! - The lock file repeats the epoch and the catalog's mark. A database that is behind them was put back from a copy.
 //! - The database records the periods in which it was not in use. If the whole data directory was put back, the chunks on
 //!   the other disks have times from such a period.
-//! - A chunk disk has a newer copy of the database, which `recovery::copies::merge` finds.
+//! - A chunk disk has a newer copy or stamp of the database, which `recovery::copies` finds.
 
 use std::fs::{self, File};
 use std::io;

@@ -184,11 +184,13 @@ pub(crate) struct State {
     pub newer_copy: Option<Arc<NewerCopy>>,
     /// Why that scan may have missed a newer copy.
     pub restore_check_failure: Option<String>,
+    /// The row of the change feed up to which it needs no new stamp.
+    pub stamped_change: i64,
     /// Its folder `adopted/`, as of the last scan.
     pub adoption: Option<Adoption>,
 }
 
-/// A copy of the database with writes that the one in use lacks.
+/// A copy or stamp of the database with writes that the one in use lacks.
 #[derive(Debug)]
 pub(crate) struct NewerCopy {
     pub path: PathBuf,
@@ -251,6 +253,7 @@ impl Disk {
             copy_failure: None,
             newer_copy: None,
             restore_check_failure: None,
+            stamped_change: 0,
             adoption: None,
         };
         Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })

@@ -8,6 +8,7 @@
 pub(crate) mod merge;
 pub(crate) mod mirrors;
 mod snapshot;
+pub(crate) mod stamp;
 
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
@@ -84,7 +85,7 @@ impl Disks {
         Ok(())
     }
 
-    /// The path of a copy with writes that the database lacks: its disk came after the start, or its merge has failed.
+    /// The path of a copy or stamp with writes that the database lacks: its disk came after the start, or its merge has failed.
     pub async fn newer_database_copy(&self) -> Result<Option<PathBuf>, DatabaseError> {
         let states = self.blobs.disks().others().into_iter().map(|disk| disk.state());
         let found: Vec<_> = states.filter_map(|state| state.newer_copy).collect();
@@ -103,7 +104,13 @@ impl Disks {
 
     /// Looks for a newer copy on a disk. Blocks.
     pub(super) fn look_for_newer_copy(&self, disk: &Disk) -> Result<(), DatabaseError> {
-        let mut search = self.db.read_now(|db| Ok(merge::newer_copies(db, disk)))?;
+        let mut search = self.db.read_now(|db| {
+            let mut search = merge::newer_copies(db, disk);
+            if search.newer.is_empty() {
+                search.add(disk.state().layout.database_stamp(), stamp::writes_if_ahead(db, disk));
+            }
+            Ok(search)
+        })?;
         disk.update(|state| {
             state.newer_copy = search.newer.pop().map(Arc::new);
             state.restore_check_failure = search.failure;

@@ -39,9 +39,13 @@ async fn restore(dir: &Path) -> Vec<PathBuf> {
     save(&store, "third", 4, chunk(&"third".repeat(8_000))).await;
     let copies = renew(&store, dir, Duration::ZERO).await;
     store.close().await;
+    put_image_back(dir);
+    copies
+}
+
+fn put_image_back(dir: &Path) {
     fs::remove_dir_all(dir.join("data")).unwrap();
     copy_folder(&dir.join("image"), &dir.join("data"));
-    copies
 }
 
 /// Starts the store, and does its background work.
@@ -159,4 +163,68 @@ async fn a_chunk_that_is_newer_than_the_database_is_noticed_by_a_clock_that_was_
         fs::File::open(written).unwrap().set_modified(tomorrow).unwrap();
     }
     assert_eq!(start(dir).await.unclaimed().orphans().await.unwrap(), Orphans::Newer);
+}
+
+/// Restores a data directory after `change`. The disk has a stamp, and no copy.
+async fn restore_without_copy(dir: &Path, change: impl AsyncFnOnce(&Store)) {
+    let store = start(dir).await;
+    save(&store, "kept", 1, chunk("kept")).await;
+    store.disks().renew_database_stamp().await.unwrap();
+    store.close().await;
+    copy_folder(&dir.join("data"), &dir.join("image"));
+    let store = start(dir).await;
+    change(&store).await;
+    store.disks().renew_database_stamp().await.unwrap();
+    store.close().await;
+    put_image_back(dir);
+}
+
+#[tokio::test]
+async fn a_restore_that_loses_one_small_file_is_noticed_once() {
+    let dir = tempfile::tempdir().unwrap();
+    restore_without_copy(dir.path(), async |store| learn(store, "lost", 2).await).await;
+    for is_noticed in [true, false] {
+        let store = start(dir.path()).await;
+        assert_eq!(store.unclaimed().evidence().restored.is_some(), is_noticed);
+        assert_eq!(store.disks().newer_database_copy().await.unwrap(), None);
+        store.unclaimed().settle(0).await.unwrap();
+        store.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_node_whose_files_do_not_change_touches_no_stamp_and_reports_no_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    let write_record = async |store: &Store, sequence| {
+        learn(store, "record", sequence).await;
+        let sql = "UPDATE changes SET name = char(1) || name WHERE name = 'record'";
+        store.database().execute(move |db| Ok(db.execute(sql, [])?)).await.unwrap();
+    };
+    restore_without_copy(dir.path(), async |store| write_record(store, 2).await).await;
+    let store = start(dir.path()).await;
+    assert_eq!(store.unclaimed().evidence().restored, None);
+
+    store.disks().renew_database_stamp().await.unwrap();
+    fs::write(dir.path().join("disk/database-stamp"), "any read of this fails").unwrap();
+    write_record(&store, 3).await;
+    store.disks().renew_database_stamp().await.unwrap();
+    store.close().await;
+    assert!(start(dir.path()).await.disks().restore_check_failure().unwrap().contains("database-stamp"));
+}
+
+#[tokio::test]
+async fn the_stamp_of_a_disk_that_is_mounted_late_is_reported_and_stays_for_the_next_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    restore_without_copy(dir, async |store| learn(store, "lost", 2).await).await;
+    fs::rename(dir.join("disk"), dir.join("unmounted")).unwrap();
+    let store = start(dir).await;
+    learn(&store, "meanwhile", 9).await;
+    fs::rename(dir.join("unmounted"), dir.join("disk")).unwrap();
+    store.disks().check().await.unwrap();
+    store.disks().renew_database_stamp().await.unwrap();
+    while store.disks().work().await.unwrap().has_more {}
+    assert!(store.disks().newer_database_copy().await.unwrap().is_some());
+    store.close().await;
+    assert!(start(dir).await.unclaimed().evidence().restored.is_some());
 }

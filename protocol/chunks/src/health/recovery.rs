@@ -36,9 +36,9 @@ pub(super) fn cause(node: &NodeHealth) -> String {
 fn restores(facts: &Facts<'_>, findings: &mut Findings) {
     for (node, condition) in facts.conditions {
         if let Some(path) = &condition.newer_database_copy {
-            let text = format!("{node} lacks changes that its database copy {path} has");
+            let text = format!("{node} lacks changes that are recorded in {path}");
             let remedy = format!(
-                "Restart {node}, which merges them. If that fails, its log says why, and `kepler-node export` reads the \
+                "Restart {node}, which merges the database copies of that disk. If that fails, its log says why, and `kepler-node export` reads the \
                  files from that disk"
             );
             let problem = HealthProblem::new(ProblemKind::NEWER_DATABASE_COPY, HealthStatus::Degraded, text);
