@@ -38,6 +38,8 @@ pub struct Evidence {
 pub struct RestoredDatabase {
     /// The id under which it was in the roster, if it was.
     pub database: Option<DatabaseId>,
+    /// Whether it has merged a copy after which no file had changed.
+    pub is_caught_up: bool,
 }
 
 /// A restore that the other members have not made up for, so that later files may have lost their names.
@@ -77,10 +79,15 @@ impl Evidence {
         }
     }
 
-    /// Whether `roster` goes on with a database of `me` that was restored, instead of replacing it.
+    /// Whether `roster` goes on with a database of `me` that was restored, instead of replacing it, and files may be missing.
+    ///
+    /// The members of an idle cluster need not replace a database that has caught up from its copy.
     pub fn is_restored_in(&self, roster: &Roster, me: &NodeId) -> bool {
-        let restored = self.restored.and_then(|old| old.database);
-        roster.members.get(me).is_some_and(|entry| Some(entry.database) == restored)
+        let Some(restored) = self.restored else { return false };
+        if restored.is_caught_up && roster.members.len() > 1 {
+            return false;
+        }
+        roster.members.get(me).is_some_and(|entry| Some(entry.database) == restored.database)
     }
 }
 
@@ -158,6 +165,10 @@ mod tests {
 
     /// The verdict of member `a`, whose database in the roster is [`OWN`].
     fn verdict(evidence: Evidence, losses: u64, members: &[&str], is_ready: bool) -> Verdict {
+        evidence.judge(&roster(losses, members), &"a".parse().unwrap(), is_ready)
+    }
+
+    fn roster(losses: u64, members: &[&str]) -> Roster {
         let entry = Entry { key: [0; 32], database: OWN, zone: None, capacity: 1 };
         let constants = Constants {
             cluster: ClusterId([1; 16]),
@@ -166,14 +177,23 @@ mod tests {
             history: None,
         };
         let members = members.iter().map(|id| (id.parse().unwrap(), entry.clone())).collect();
-        let roster = Roster {
+        Roster {
             number: losses * LOST_STEP + 7,
             arrangement: Default::default(),
             constants,
             members,
             redundancy: None,
+        }
+    }
+
+    #[test]
+    fn a_restore_is_reported_unless_one_of_several_members_has_caught_up() {
+        let is_reported = |is_caught_up, members: &[&str]| {
+            let restored = Some(RestoredDatabase { database: Some(OWN), is_caught_up });
+            Evidence { losses: Some(0), restored }.is_restored_in(&roster(0, members), &"a".parse().unwrap())
         };
-        evidence.judge(&roster, &"a".parse().unwrap(), is_ready)
+        assert!(is_reported(false, &["a", "b"]) && is_reported(true, &["a"]));
+        assert!(!is_reported(true, &["a", "b"]));
     }
 
     #[test]
@@ -210,7 +230,10 @@ mod tests {
 
     #[test]
     fn a_restored_database_opens_a_hold_unless_the_other_members_replaced_it() {
-        let restored = |database| Evidence { losses: Some(0), restored: Some(RestoredDatabase { database }) };
+        let restored = |database| Evidence {
+            losses: Some(0),
+            restored: Some(RestoredDatabase { database, is_caught_up: false }),
+        };
         assert_eq!(verdict(restored(Some(OWN)), 0, &["a", "b"], false), Wait);
         assert_eq!(verdict(restored(Some(OWN)), 0, &["a", "b"], true), Hold);
         assert_eq!(verdict(restored(Some(DatabaseId([2; 16]))), 0, &["a", "b"], true), Dismiss);

@@ -36,6 +36,9 @@ const RESTORED: &str = "restored";
 /// Exists beside [`RESTORED`] if a newer copy was merged; holds the time of that copy.
 const MERGED_UNTIL: &str = "merged_until";
 
+/// Beside [`RESTORED`]: whether the stamps show that no file has changed after the merged copy.
+const CAUGHT_UP: &str = "restore_caught_up";
+
 /// The wall clock when running time was last saved.
 const IN_USE_AT: &str = "in_use_at";
 
@@ -122,6 +125,7 @@ pub(crate) fn last_write(chunk_dirs: &[PathBuf]) -> Option<i64> {
 
 /// Records that the database is an old one.
 pub(crate) fn note_restored(db: &Connection) -> Result<(), DatabaseError> {
+    set_meta(db, CAUGHT_UP, false)?;
     Ok(set_meta(db, RESTORED, meta::<Vec<u8>>(db, REFERENCES_OF)?.unwrap_or_default())?)
 }
 
@@ -143,6 +147,11 @@ pub(crate) fn note_merge(
     Ok(())
 }
 
+/// Records that the merged copies have every change of a file.
+pub(crate) fn note_caught_up(db: &Connection) -> Result<(), DatabaseError> {
+    Ok(set_meta(db, CAUGHT_UP, true)?)
+}
+
 /// The report of a restore that is being acted on.
 pub(crate) fn report(db: &Connection) -> Result<RestoreReport, DatabaseError> {
     Ok(RestoreReport { merged_until: meta::<i64>(db, MERGED_UNTIL)?.map(|at| UnixMillis(at.unsigned_abs())) })
@@ -160,12 +169,15 @@ fn merge_closest(gaps: &mut Vec<(i64, i64)>) {
 /// The evidence of an old database that has not been acted on.
 pub(crate) fn pending(db: &Connection) -> Result<Option<RestoredDatabase>, DatabaseError> {
     let id = meta::<Vec<u8>>(db, RESTORED)?;
-    Ok(id.map(|id| RestoredDatabase { database: id.try_into().ok().map(DatabaseId) }))
+    let is_caught_up = meta(db, CAUGHT_UP)?.unwrap_or(false);
+    Ok(id.map(|id| RestoredDatabase { database: id.try_into().ok().map(DatabaseId), is_caught_up }))
 }
 
 /// That evidence was acted on.
 pub(crate) fn forget_pending(db: &Connection) -> Result<(), DatabaseError> {
-    Ok(db.execute("DELETE FROM meta WHERE key IN (?1, ?2)", [RESTORED, MERGED_UNTIL]).map(drop)?)
+    Ok(db
+        .execute("DELETE FROM meta WHERE key IN (?1, ?2, ?3)", [RESTORED, MERGED_UNTIL, CAUGHT_UP])
+        .map(drop)?)
 }
 
 /// The periods in which the database was not in use, as milliseconds of the wall clock.

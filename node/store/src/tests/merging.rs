@@ -165,8 +165,8 @@ async fn a_chunk_that_is_newer_than_the_database_is_noticed_by_a_clock_that_was_
     assert_eq!(start(dir).await.unclaimed().orphans().await.unwrap(), Orphans::Newer);
 }
 
-/// Restores a data directory after `change`. The disk has a stamp, and no copy.
-async fn restore_without_copy(dir: &Path, change: impl AsyncFnOnce(&Store)) {
+/// Restores a data directory after `change`. The disk has its stamp.
+async fn restore_after(dir: &Path, change: impl AsyncFnOnce(&Store)) {
     let store = start(dir).await;
     save(&store, "kept", 1, chunk("kept")).await;
     store.disks().renew_database_stamp().await.unwrap();
@@ -182,7 +182,7 @@ async fn restore_without_copy(dir: &Path, change: impl AsyncFnOnce(&Store)) {
 #[tokio::test]
 async fn a_restore_that_loses_one_small_file_is_noticed_once() {
     let dir = tempfile::tempdir().unwrap();
-    restore_without_copy(dir.path(), async |store| learn(store, "lost", 2).await).await;
+    restore_after(dir.path(), async |store| learn(store, "lost", 2).await).await;
     for is_noticed in [true, false] {
         let store = start(dir.path()).await;
         assert_eq!(store.unclaimed().evidence().restored.is_some(), is_noticed);
@@ -200,7 +200,7 @@ async fn a_node_whose_files_do_not_change_touches_no_stamp_and_reports_no_restor
         let sql = "UPDATE changes SET name = char(1) || name WHERE name = 'record'";
         store.database().execute(move |db| Ok(db.execute(sql, [])?)).await.unwrap();
     };
-    restore_without_copy(dir.path(), async |store| write_record(store, 2).await).await;
+    restore_after(dir.path(), async |store| write_record(store, 2).await).await;
     let store = start(dir.path()).await;
     assert_eq!(store.unclaimed().evidence().restored, None);
 
@@ -216,7 +216,7 @@ async fn a_node_whose_files_do_not_change_touches_no_stamp_and_reports_no_restor
 async fn the_stamp_of_a_disk_that_is_mounted_late_is_reported_and_stays_for_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    restore_without_copy(dir, async |store| learn(store, "lost", 2).await).await;
+    restore_after(dir, async |store| learn(store, "lost", 2).await).await;
     fs::rename(dir.join("disk"), dir.join("unmounted")).unwrap();
     let store = start(dir).await;
     learn(&store, "meanwhile", 9).await;
@@ -227,4 +227,20 @@ async fn the_stamp_of_a_disk_that_is_mounted_late_is_reported_and_stays_for_the_
     assert!(store.disks().newer_database_copy().await.unwrap().is_some());
     store.close().await;
     assert!(start(dir).await.unclaimed().evidence().restored.is_some());
+}
+
+#[tokio::test]
+async fn a_merged_database_has_caught_up_only_if_no_file_changed_after_its_copy() {
+    for is_idle in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let change = async |store: &Store| {
+            save(store, "copied", 2, chunk("copied")).await;
+            renew(store, dir.path(), Duration::ZERO).await;
+            if !is_idle {
+                learn(store, "lost", 3).await;
+            }
+        };
+        restore_after(dir.path(), change).await;
+        assert_eq!(start(dir.path()).await.unclaimed().evidence().restored.unwrap().is_caught_up, is_idle);
+    }
 }

@@ -21,7 +21,7 @@ use rusqlite::backup::Progress;
 use rusqlite::{Connection, MAIN_DB};
 use tracing::{error, warn};
 
-use super::known_writes;
+use super::{known_writes, stamp};
 use crate::catalog::{CatalogMemory, SqlStorage, cluster};
 use crate::chunks::blobs::Blobs;
 use crate::chunks::references::{Judge, doubt_all, insert_references};
@@ -52,6 +52,9 @@ pub(crate) fn merge_newer_copies(db: &mut Connection, blobs: &Blobs) -> Result<(
                 }
             }
         }
+    }
+    if is_older_kept && stamp::are_all_covered(db, blobs)? {
+        restored::note_caught_up(db)?;
     }
     Ok(())
 }

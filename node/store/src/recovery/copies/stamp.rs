@@ -89,6 +89,25 @@ pub(crate) fn record_later_stamps(db: &Connection, blobs: &Blobs) -> Result<bool
     Ok(has_any)
 }
 
+/// Whether the stamps show that the database has the last change of a file. A full or absent disk leaves that open.
+pub(super) fn are_all_covered(db: &Connection, blobs: &Blobs) -> Result<bool, DatabaseError> {
+    let ours = state_of(db)?;
+    let mut has_any = false;
+    for disk in blobs.disks().others() {
+        if !takes_stamp(&disk) {
+            return Ok(false);
+        }
+        match DatabaseStamp::read(&disk) {
+            Ok(None) => {}
+            Ok(Some(stamp)) if CopyRelation::between(&stamp.state, &ours) == CopyRelation::Covered => {
+                has_any = true
+            }
+            Ok(Some(_)) | Err(_) => return Ok(false),
+        }
+    }
+    Ok(has_any)
+}
+
 /// The writes of a disk's stamp, if it is ahead of the database. Blocks.
 pub(super) fn writes_if_ahead(db: &Connection, disk: &Disk) -> Result<Option<Seen>> {
     let Some(stamp) = DatabaseStamp::read(disk)? else { return Ok(None) };
