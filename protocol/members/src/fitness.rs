@@ -16,7 +16,7 @@ use kepler_types::fitness::{Fitness, Speed};
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
-use kepler_types::view::{Member, State, View};
+use kepler_types::view::{Member, View};
 
 use self::pings::Pings;
 pub use self::pings::{PING_WITHIN, Ping};
@@ -222,8 +222,7 @@ const fn must_last(symptom: Fitness) -> Duration {
 
 /// Whether gossip shows a member as running and able to connect.
 fn should_answer(member: &Member) -> bool {
-    let is_running = matches!(member.state, State::Alive | State::Joining | State::Leaving);
-    is_running && member.metadata.clock_unset != Some(true)
+    member.state.is_running() && member.metadata.clock_unset != Some(true)
 }
 
 #[cfg(test)]

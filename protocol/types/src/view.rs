@@ -68,6 +68,11 @@ impl State {
         !matches!(self, Self::Dead | Self::Left)
     }
 
+    /// Whether a member in this state answers gossip. A suspect does not count.
+    pub const fn is_running(self) -> bool {
+        matches!(self, Self::Alive | Self::Joining | Self::Leaving)
+    }
+
     /// Whether a member in this state goes for good or has gone.
     pub const fn is_departing(self) -> bool {
         matches!(self, Self::Leaving | Self::Left)

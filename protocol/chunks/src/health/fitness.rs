@@ -42,8 +42,7 @@ pub(super) fn count_unfit_as_absent(facts: &Facts<'_>, nodes: &mut [NodeHealth])
 
 /// Whether a member's gossip arrives.
 pub(super) fn is_heard(facts: &Facts<'_>, node: NodeId) -> bool {
-    matches!(facts.states.get(&node), Some(State::Alive | State::Joining | State::Leaving))
-        && !facts.successors.contains(&node)
+    facts.states.get(&node).copied().is_some_and(State::is_running) && !facts.successors.contains(&node)
 }
 
 /// Names the causes, in place of the findings that a member is merely away.

@@ -3,6 +3,7 @@ use kepler_testkit::samples::member;
 use kepler_types::fitness::Fitness::{CutOff, Fit, HungDisk, SlowDisk, SlowLinks};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::link::Direction;
+use kepler_types::view::State;
 
 use super::*;
 

@@ -36,7 +36,7 @@ pub struct Candidate {
 impl Candidate {
     /// A suspect counts as gone: the wait before a claim gives it time to refute.
     const fn is_running(&self) -> bool {
-        matches!(self.state, State::Alive | State::Joining | State::Leaving)
+        self.state.is_running()
     }
 }
 

@@ -168,7 +168,7 @@ fn is_excused(facts: &SummaryFacts<'_>, health: &Health, node: &NodeHealth) -> b
         .problems
         .iter()
         .any(|problem| problem.kind == ProblemKind::MEMBER_AWAY && problem.node == Some(id));
-    matches!(state_in_gossip(facts, node), Some(State::Alive | State::Joining | State::Leaving))
+    state_in_gossip(facts, node).is_some_and(State::is_running)
         && !(is_blamed && facts.view.fitness(&id).is_fit())
 }
 
