@@ -18,6 +18,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use kepler_api::endpoint::CheckLiveness;
+use kepler_api::fitness_header;
 use kepler_base::telemetry::Metrics;
 use kepler_dav as dav;
 use kepler_http::body::Upload;
@@ -41,7 +42,7 @@ use warp::reply::Response;
 use self::requests::{Connection, MeasuredRequest};
 
 /// Present in every response of a node that is slow or unfit.
-const KEPLER_FITNESS: HeaderName = HeaderName::from_static("kepler-fitness");
+const KEPLER_FITNESS: HeaderName = HeaderName::from_static(fitness_header::NAME);
 
 /// Serves `services` on `listener` until `stop`, then finishes what runs, within [`Limits::drain`](kepler_http::Limits::drain).
 ///
@@ -181,8 +182,8 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
     // Our clients then look for a better machine.
     match shared.services.cluster.fitness().grade() {
         Grade::Fit => {}
-        Grade::Slow => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static("slow"))),
-        Grade::Unfit => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static("unfit"))),
+        Grade::Slow => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static(fitness_header::SLOW))),
+        Grade::Unfit => drop(headers.insert(KEPLER_FITNESS, HeaderValue::from_static(fitness_header::UNFIT))),
     }
     for (name, value) in [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

@@ -25,6 +25,7 @@
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
+//! | [`fitness_header`] | the header by which a slow or unfit node marks its responses |
 //! | [`recent`] | the samples and events that a node keeps in memory |
 //! | [`wire`] | `/kepler/operations/1`, by which one node asks the others on behalf of an operator |
 //!
@@ -33,6 +34,7 @@
 #![warn(missing_docs)]
 
 pub mod endpoint;
+pub mod fitness_header;
 pub mod recent;
 pub mod wire;
 

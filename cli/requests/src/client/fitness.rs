@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use kepler_protocol::api::Problem;
 use kepler_protocol::api::endpoint::{CheckReadiness, Endpoint as _};
+use kepler_protocol::api::{Problem, fitness_header};
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 
@@ -40,9 +40,9 @@ pub(super) enum Condition {
 impl Condition {
     /// What a successful response shows of its node.
     pub fn of(headers: &HeaderMap) -> Self {
-        match headers.get("kepler-fitness") {
+        match headers.get(fitness_header::NAME) {
             _ if is_local_answer(headers) => Self::Unfit,
-            Some(word) if word == "slow" => Self::Slow,
+            Some(word) if word == fitness_header::SLOW => Self::Slow,
             Some(_) => Self::Unfit,
             None => Self::Fit,
         }
