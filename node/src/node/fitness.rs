@@ -45,6 +45,7 @@ impl FitnessCheck {
                 usual_commit: commits.usual(),
                 is_slow: commits.slow().is_some(),
                 is_stalled: commits.stalled(store.now()).is_some(),
+                is_crawling: commits.is_crawling(store.now()),
                 is_idle: store.activity().is_idle(),
             }
         };

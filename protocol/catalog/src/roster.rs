@@ -18,6 +18,7 @@
 //! | `admission`, [`recoding`] | which changes of members, and of the redundancy, this node accepts |
 //! | `arrangement`, [`fitting`] | the numbers of copies and voters; tokens that match the disks |
 //! | `floor` | the dots that a member must have seen before it votes under a new roster |
+//! | `reliance` | whether the members can do without a sick one |
 //! | [`message`] | the messages between councils, and their limits |
 
 mod admission;
@@ -28,6 +29,7 @@ mod floor;
 pub mod message;
 pub mod paxos;
 pub mod recoding;
+mod reliance;
 #[cfg(test)]
 pub(crate) mod tests;
 

@@ -5,6 +5,7 @@
 //!
 //! A symptom must last before it counts, so a disk that spins up or a busy moment changes nothing. Slow is relative: equal
 //! machines are all fit, and so is a cluster of one. A slow or unfit node keeps running, because it may be needed for a majority.
+//! While it is needed, it is unfit only as long as it cannot work at all.
 
 mod pings;
 
@@ -36,6 +37,9 @@ const SLOW_AFTER: Duration = Duration::from_secs(20);
 /// How long the symptom of a verdict must be gone.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 
+/// With commits of this length a write may miss its usual deadline, however fast the peers are.
+const CRAWLING_COMMIT: Duration = Duration::from_secs(1);
+
 /// How many times slower than its peers a slow node is.
 const SLOWDOWN: u32 = 10;
 
@@ -66,8 +70,10 @@ pub struct DiskObservations {
     pub usual_commit: Option<Duration>,
     /// Whether they were all slow.
     pub is_slow: bool,
-    /// Whether it is too slow for any write.
+    /// Whether it is too slow for a write's usual deadline.
     pub is_stalled: bool,
+    /// Whether it is stalled, but its commits still end.
+    pub is_crawling: bool,
     /// Whether nothing was written for a while. An idle node pings less often.
     pub is_idle: bool,
 }
@@ -109,8 +115,9 @@ impl FitnessMonitor {
         self.pings.handle_tick(self.me, observed);
         let rates = self.peers(observed).filter_map(|peer| (observed.link)(peer).unthrottled_rate());
         self.speed = Speed { commit: observed.disk.usual_commit, bytes_per_second: rates.max() };
-        self.note_symptoms(observed);
-        self.judge(now);
+        let is_needed = observed.roster.is_some_and(|roster| roster.relies_on(self.me, observed.view));
+        self.note_symptoms(observed, is_needed);
+        self.judge(now, is_needed);
     }
 
     /// The next ping to send. Report its end to [`FitnessMonitor::handle_ping_result`].
@@ -138,11 +145,13 @@ impl FitnessMonitor {
         self.pings.unreached().collect()
     }
 
-    fn note_symptoms(&mut self, observed: &Observations<'_>) {
+    fn note_symptoms(&mut self, observed: &Observations<'_>, is_needed: bool) {
+        let disk = observed.disk;
+        let is_worth_waiting_for = is_needed && disk.is_crawling;
         let worst_first = [
-            (Fitness::HungDisk, observed.disk.is_stalled),
+            (Fitness::HungDisk, disk.is_stalled && !is_worth_waiting_for),
             (Fitness::CutOff, self.is_cut_off(observed)),
-            (Fitness::SlowDisk, self.has_slow_disk(observed)),
+            (Fitness::SlowDisk, disk.is_stalled || self.has_slow_disk(observed, is_needed)),
             (Fitness::SlowLinks, self.has_slow_links(observed)),
         ];
         let earlier = std::mem::take(&mut self.symptoms);
@@ -153,13 +162,17 @@ impl FitnessMonitor {
     }
 
     /// A worse grade counts at once. Any other change waits until the verdict's symptom has been gone for a while.
-    fn judge(&mut self, now: Instant) {
-        if self.symptoms.iter().any(|(symptom, _)| *symptom == self.verdict) {
+    /// An unfit node that is needed does not wait, because no other can take its clients.
+    fn judge(&mut self, now: Instant, is_needed: bool) {
+        let has_symptom = self.symptoms.iter().any(|(symptom, _)| *symptom == self.verdict);
+        if has_symptom {
             self.confirmed = now;
         }
         let lasting = self.symptoms.iter().find(|(symptom, began)| now.since(*began) >= must_last(*symptom));
         let found = lasting.map_or(Fitness::Fit, |(symptom, _)| *symptom);
-        if found.grade() > self.verdict.grade() || now.since(self.confirmed) >= RECOVERED_AFTER {
+        let is_urgent = is_needed && self.verdict.is_unfit();
+        let has_recovered = !has_symptom && (is_urgent || now.since(self.confirmed) >= RECOVERED_AFTER);
+        if found.grade() > self.verdict.grade() || has_recovered {
             self.verdict = found;
             self.confirmed = now;
         }
@@ -181,10 +194,11 @@ impl FitnessMonitor {
         is_majority(self.peers(observed).count()) && !is_majority(answering.count())
     }
 
-    fn has_slow_disk(&self, observed: &Observations<'_>) -> bool {
+    fn has_slow_disk(&self, observed: &Observations<'_>, is_needed: bool) -> bool {
         let Some(own) = self.speed.commit else { return false };
         let is_much_faster = |speed: Speed| speed.commit.is_some_and(|theirs| theirs <= own / SLOWDOWN);
-        observed.disk.is_slow && self.is_outpaced(observed, is_much_faster)
+        let delays_writes = is_needed && own >= CRAWLING_COMMIT;
+        observed.disk.is_slow && (delays_writes || self.is_outpaced(observed, is_much_faster))
     }
 
     /// A machine that has no peer in its home is slow for all of them, which is no fault. An unmeasured link may be fast.

@@ -14,6 +14,9 @@ const SLOW: Duration = Duration::from_millis(200);
 /// A write needs three commits in a row. If each takes this long, it cannot be answered within its 10 s.
 const STALLED: Duration = Duration::from_secs(3);
 
+/// A commit that has run this long may never end.
+const HUNG: Duration = STALLED.saturating_mul(3);
+
 /// How long a finished commit counts towards a stall. Refused writes commit nothing, so they could not end one.
 const STALL_MEMORY: Duration = Duration::from_secs(10);
 
@@ -65,8 +68,13 @@ impl CommitTimes {
         let mut stalled = running.into_iter().chain(recent).take_while(|took| *took >= STALLED);
         match (stalled.next(), stalled.next()) {
             (Some(latest), Some(before)) => Some(latest.max(before)),
-            _ => running.filter(|took| *took >= STALLED * 3),
+            _ => running.filter(|took| *took >= HUNG),
         }
+    }
+
+    /// Whether the disk is stalled, but its commits still end.
+    pub fn is_crawling(&self, now: Instant) -> bool {
+        self.stalled(now).is_some() && self.running(now).is_none_or(|took| took < HUNG)
     }
 }
 
@@ -103,6 +111,7 @@ mod tests {
         times.begin(at(5000));
         assert_eq!(times.stalled(at(7999)), None, "one pause is no stall");
         assert_eq!(times.stalled(at(8000)), Some(Duration::from_secs(5)));
+        assert_eq!([7999, 8000, 14_000].map(|now| times.is_crawling(at(now))), [false, true, false]);
         times.end(at(10_000));
         assert!(times.stalled(at(19_999)).is_some() && times.stalled(at(20_000)).is_none());
         commit(&mut times, 10_000, 300);

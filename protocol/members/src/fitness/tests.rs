@@ -122,6 +122,36 @@ fn a_hung_disk_makes_a_node_unfit_until_it_has_worked_for_half_a_minute() {
 }
 
 #[test]
+fn a_crawling_disk_is_unfit_only_while_the_others_can_do_without_it() {
+    let mut home = Home::of(3);
+    home.disk.is_stalled = true;
+    home.disk.is_crawling = true;
+    assert_eq!(home.after(30), HungDisk);
+    home.states[2] = State::Dead;
+    assert_eq!(home.after(1), SlowDisk);
+    home.states[2] = State::Alive;
+    home.verdicts.push((id(2), SlowDisk));
+    assert_eq!(home.after(60), SlowDisk, "two slow disks do not take turns");
+    home.disk.is_crawling = false;
+    assert_eq!(home.after(11), HungDisk, "no wait helps once commits do not end");
+}
+
+#[test]
+fn a_needed_node_is_fit_as_soon_as_it_is_cured() {
+    let mut home = Home::of(2);
+    home.disk.is_stalled = true;
+    assert_eq!(home.after(60), HungDisk);
+    home.disk.is_stalled = false;
+    assert_eq!(home.after(1), Fit);
+
+    home.answer = |_| None;
+    home.verdicts.push((id(1), CutOff));
+    assert_eq!(home.after(20), CutOff);
+    home.answer = |_| Some(FAST);
+    assert_eq!(home.after(7), Fit);
+}
+
+#[test]
 fn a_disk_that_spins_up_for_15_seconds_is_fit() {
     let mut home = Home::of(3);
     for _ in 0..3 {

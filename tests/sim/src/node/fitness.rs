@@ -22,6 +22,9 @@ use crate::process::Output;
 const STALLED_AFTER: Duration = Duration::from_secs(9);
 const SLOW: Duration = Duration::from_millis(200);
 
+/// It also calls a disk stalled if every commit takes this long.
+const CRAWLING: Duration = Duration::from_secs(3);
+
 pub(super) struct FitnessCheck {
     monitor: FitnessMonitor,
     tick_at: Instant,
@@ -46,10 +49,13 @@ impl FitnessCheck {
             Some(DiskSickness::Slow(commit)) => commit,
             Some(DiskSickness::Hung) | None => room.commit,
         };
+        let is_crawling = commit >= CRAWLING;
+        let hangs = self.held.front().is_some_and(|(decided, _)| now.since(*decided) >= STALLED_AFTER);
         DiskObservations {
             usual_commit: Some(commit),
             is_slow: commit >= SLOW,
-            is_stalled: self.held.front().is_some_and(|(decided, _)| now.since(*decided) >= STALLED_AFTER),
+            is_stalled: hangs || is_crawling,
+            is_crawling,
             is_idle: false,
         }
     }
