@@ -139,16 +139,17 @@ impl Catalog {
     fn send_requests(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
         let mut targets = std::mem::take(&mut op.targets);
         let mut disagrees = false;
+        let timeout = self.patience.timeout(REQUEST_TIMEOUT);
         for (node, target) in &mut targets {
             let is_due = target.not_before.is_none_or(|at| at <= step.now);
-            let is_waiting = target.waiting.is_some_and(|(_, sent)| step.now.since(sent) < REQUEST_TIMEOUT);
+            let is_waiting = target.waiting.is_some_and(|(_, sent)| step.now.since(sent) < timeout);
             if !is_due || is_waiting {
                 continue;
             }
             (target.waiting, target.not_before) = (None, None);
             if let Some(request) = self.request_for(step, op, node)? {
                 // Longer than the retry timeout, so that a late response still counts.
-                let deadline = step.now + REQUEST_TIMEOUT * 2;
+                let deadline = step.now + timeout * 2;
                 let request = self.request(*node, request, deadline, Purpose::Operation(id));
                 target.requests.push(request);
                 target.waiting = Some((request, step.now));
@@ -175,7 +176,7 @@ impl Catalog {
         }
         // A retry needs both the backoff and the timeout to be over, so only the later one sets a timer.
         let targets = op.targets.values().map(|target| {
-            let waited = target.waiting.map(|(_, sent)| sent + REQUEST_TIMEOUT);
+            let waited = target.waiting.map(|(_, sent)| sent + self.patience.timeout(REQUEST_TIMEOUT));
             target.not_before.max(waited)
         });
         let own = match &op.stage {

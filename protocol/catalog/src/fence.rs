@@ -70,7 +70,7 @@ impl Fence {
         storage: &mut dyn Storage,
         names: &[&Name],
         (attempt, roster): (Dot, u64),
-        now: Instant,
+        expires: Instant,
     ) -> Result<bool> {
         if self.reservations.len() >= MAX_RECORDS {
             return Ok(false);
@@ -79,7 +79,7 @@ impl Fence {
         for name in names {
             self.remove(storage, name)?;
             storage.put_record(Table::Reservation, &to_record(*name), Some(&record))?;
-            self.insert((*name).clone(), Reservation { attempt, roster, expires: now + RESERVATION });
+            self.insert((*name).clone(), Reservation { attempt, roster, expires });
         }
         Ok(true)
     }

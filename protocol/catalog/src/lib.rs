@@ -89,7 +89,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kepler_types::fitness::Responsiveness;
+use kepler_types::fitness::{Patience, Responsiveness};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -165,6 +165,7 @@ pub struct Catalog {
     lagging: BTreeSet<NodeId>,
     /// Those of them that answer no ping, so that a request which needs them fails at once.
     unreached: BTreeSet<NodeId>,
+    patience: Patience,
     /// Whether this node may vote, as of the last [`Catalog::handle_roster`].
     standing: Result<(), String>,
     /// New writes are refused, because this node is leaving.
@@ -206,6 +207,7 @@ impl Catalog {
             reachable: None,
             lagging: BTreeSet::new(),
             unreached: BTreeSet::new(),
+            patience: Patience::Usual,
             standing: Ok(()),
             closed: false,
             transmits: VecDeque::new(),
@@ -320,6 +322,11 @@ impl Catalog {
             self.dots.handle_member_gone(step.storage, step.now, &mut self.rng)?;
         }
         self.close_abandoned(step)
+    }
+
+    /// Sets the timeouts of later commands and reservations. Safety depends on none of them.
+    pub const fn handle_patience(&mut self, patience: Patience) {
+        self.patience = patience;
     }
 
     /// These members are not prompt. They are still sent every version, and still count where they are needed.

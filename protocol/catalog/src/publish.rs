@@ -103,7 +103,7 @@ impl Catalog {
             op.dot = Some(self.next_dot(step.storage)?);
         }
         // Outlast a reservation that a crashed coordinator left behind.
-        let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
+        let reserved_by = step.now + self.patience.timeout(RESERVATION) + Duration::from_secs(1);
         let deadline = op.end.map_or(reserved_by, |end| end.min(reserved_by));
         self.enter(step, op, Stage::Reserving(ReservePhase::default()), Some(deadline));
         Ok(Progress::Moved)

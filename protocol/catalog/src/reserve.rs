@@ -18,6 +18,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::version::{Version, head};
 
 use crate::command::{HomeList, Precondition, Refusal};
+use crate::fence::RESERVATION;
 use crate::merge::{LearnOutcome, published};
 use crate::message::{Base, Release, Request, Reserve, Response, Vote, cut_to_size};
 use crate::operation::{Operation, Progress, ReservePhase, Stage, Target, Verdict};
@@ -247,7 +248,8 @@ impl Catalog {
             return Ok(Verdict::Gone);
         }
         let names: Vec<&Name> = reserve.bases().map(|(name, _)| name).collect();
-        if !self.fence.reserve(step.storage, &names, (*attempt, *roster), step.now)? {
+        let expires = step.now + self.patience.timeout(RESERVATION);
+        if !self.fence.reserve(step.storage, &names, (*attempt, *roster), expires)? {
             return Ok(Verdict::Held);
         }
         if reserve.moved.is_some() {

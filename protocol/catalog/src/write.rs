@@ -37,7 +37,7 @@ impl Catalog {
                 let mut op = Operation::new(None, name, Goal::Upload, precondition, durability);
                 (op.dot, op.moved) = (Some(dot), moved);
                 if durability != Durability::Fast || op.is_fenced() {
-                    let deadline = step.now + WRITE_TIMEOUT / 2;
+                    let deadline = step.now + self.write_timeout() / 2;
                     self.enter(step, &mut op, Stage::READING, Some(deadline));
                 }
                 self.start(step, op, Progress::Moved)
@@ -55,7 +55,7 @@ impl Catalog {
                 op.goal = Goal::Write { content, created_at, by };
                 op.source_file = source_file;
                 op.is_deferred = is_deferred;
-                self.write(step, number, op, within.min(WRITE_TIMEOUT))
+                self.write(step, number, op, within.min(self.write_timeout()))
             }
             Command::Abort { dot } => {
                 let outcome = match self.take_begun(&dot) {
@@ -79,7 +79,7 @@ impl Catalog {
             Command::Delete { name, version, precondition, durability, created_at, by } => {
                 let goal = Goal::Delete { version, created_at, by };
                 let mut op = Operation::new(Some(id), name, goal, precondition, durability);
-                op.end = Some(step.now + WRITE_TIMEOUT);
+                op.end = Some(step.now + self.write_timeout());
                 let local = durability == Durability::Fast
                     && !op.is_fenced()
                     && self.head_of(step, &op.name)?.is_some();
@@ -87,7 +87,7 @@ impl Catalog {
                     self.enter(step, &mut op, Stage::Idle { read_at: None }, None);
                     self.decide(step, &mut op)?
                 } else {
-                    let deadline = step.now + WRITE_TIMEOUT / 2;
+                    let deadline = step.now + self.write_timeout() / 2;
                     self.enter(step, &mut op, Stage::READING, Some(deadline));
                     Progress::Moved
                 };
@@ -116,7 +116,7 @@ impl Catalog {
                 let goal = Goal::Read { least };
                 let precondition = Precondition::None;
                 let mut op = Operation::new(Some(id), name, goal, precondition, Durability::Quorum);
-                let deadline = step.now + READ_TIMEOUT;
+                let deadline = step.now + self.patience.timeout(READ_TIMEOUT);
                 self.enter(step, &mut op, Stage::READING, Some(deadline));
                 // Before admission there are no replicas to wait for.
                 let is_alone = op.homes.is_empty();
@@ -128,9 +128,13 @@ impl Catalog {
 
     /// Starts the write of a tombstone with a note. It reads its name first, so without a majority it has no effect.
     fn write_note(&mut self, step: &mut Step<'_>, mut op: Operation, dot: Dot, note: Note) -> Result<()> {
-        (op.dot, op.note, op.end) = (Some(dot), Some(note), Some(step.now + WRITE_TIMEOUT));
-        self.enter(step, &mut op, Stage::READING, Some(step.now + WRITE_TIMEOUT / 2));
+        (op.dot, op.note, op.end) = (Some(dot), Some(note), Some(step.now + self.write_timeout()));
+        self.enter(step, &mut op, Stage::READING, Some(step.now + self.write_timeout() / 2));
         self.start(step, op, Progress::Moved)
+    }
+
+    const fn write_timeout(&self) -> Duration {
+        self.patience.timeout(WRITE_TIMEOUT)
     }
 
     pub(crate) fn answer(&mut self, id: CommandId, outcome: Outcome) {
@@ -216,7 +220,7 @@ impl Catalog {
         let goal = Goal::Write { content, created_at, by };
         let mut op = Operation::new(None, name, goal, Precondition::None, Durability::Quorum);
         op.dot = Some(dot);
-        op.end = Some(step.now + WRITE_TIMEOUT);
+        op.end = Some(step.now + self.write_timeout());
         let deadline = op.end;
         self.enter(step, &mut op, Stage::publishing(version.clone(), None, None), deadline);
         self.start(step, op, Progress::Moved)?;

@@ -2,7 +2,7 @@
 
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
-use kepler_types::fitness::Responsiveness;
+use kepler_types::fitness::{Patience, Responsiveness};
 use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
@@ -61,6 +61,11 @@ impl Cluster<'_> {
             return Responsiveness::Prompt;
         }
         Responsiveness::of(self.view.fitness(&node), &(self.link)(node), self.now)
+    }
+
+    /// See [`Roster::patience`].
+    pub fn patience(&self) -> Patience {
+        self.roster.map(|roster| roster.patience(self.view)).unwrap_or_default()
     }
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {

@@ -24,7 +24,7 @@ use crate::coding::placement;
 use crate::coding::placement::Transmit;
 use crate::quorum;
 
-/// A write fails when it has made no progress for this long.
+/// A write fails when it has made no progress for this long, with the usual [patience](Cluster::patience).
 pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
 
 /// How often the links to the owners of shards are sampled.
@@ -225,7 +225,8 @@ impl ChunkWrite {
                 }
                 (Some(placement::Outcome::Copies), None) => Step::End(Err(Failure::NotTried)),
                 (Some(placement::Outcome::Copies), Some(within)) => {
-                    let left = within.min(PLACEMENT_DEADLINE).saturating_sub(now.since(shards.progressed()));
+                    let longest = cluster.patience().timeout(PLACEMENT_DEADLINE);
+                    let left = within.min(longest).saturating_sub(now.since(shards.progressed()));
                     let late = shards.stragglers().to_vec();
                     let skipped = LinkEvent::ShardSkipped(self.terms.leaf_size.unwrap_or(0));
                     self.events.extend(self.skipped.iter().map(|peer| (*peer, skipped)));
@@ -352,7 +353,7 @@ impl ChunkWrite {
     fn begin_copies(&self, cluster: &Cluster<'_>) -> Option<quorum::Placement> {
         let config = quorum::Config {
             ack_grace: self.terms.ack_grace,
-            deadline: self.terms.within?.min(PLACEMENT_DEADLINE),
+            deadline: self.terms.within?.min(cluster.patience().timeout(PLACEMENT_DEADLINE)),
             ..quorum::Config::of(self.terms.durability, cluster.roster?, cluster.view)
         };
         let owners = cluster.owners(self.chunk);

@@ -142,6 +142,7 @@ impl Replica {
                 self.catalog.handle_reachable(step, here)?;
             }
             Input::Lagging(members) => self.catalog.handle_lagging(&members),
+            Input::Patience(patience) => self.catalog.handle_patience(patience),
             Input::Indispensable(members) => self.council.handle_indispensable(members),
             Input::RoundTrip(longest) => self.catalog.handle_round_trip(longest),
             Input::Announced { from, announcement } => {

@@ -106,6 +106,28 @@ impl Responsiveness {
     }
 }
 
+/// How long a client's request waits for the members that it needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Patience {
+    #[default]
+    Usual,
+    /// A majority needs a member whose disk is slow.
+    Extended,
+}
+
+impl Patience {
+    /// With this factor a write's timeout stays below the minute after which clients and proxies give up.
+    const EXTENSION: u32 = 6;
+
+    /// The timeout that applies in place of the `usual` one.
+    pub const fn timeout(self, usual: Duration) -> Duration {
+        match self {
+            Self::Usual => usual,
+            Self::Extended => usual.saturating_mul(Self::EXTENSION),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_types::fitness::Patience;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
@@ -20,7 +21,7 @@ use crate::command::{CommandId, Consistency, Ends, Outcome};
 use crate::message::{Pull, Request, Response, Sync, SyncResponse, encoded_len};
 use crate::seen::Seen;
 use crate::storage::Result;
-use crate::{Catalog, Purpose, Step, Unreachable};
+use crate::{Catalog, LONGEST_REQUEST, Purpose, Step, Unreachable};
 
 /// The base timeout of a member, to which four round trips are added. After it, the others are asked for its writes.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -64,8 +65,11 @@ struct Round {
 }
 
 impl Rounds {
-    fn patience(&self) -> Duration {
-        PATIENCE + self.round_trip * 4
+    fn member_timeout(&self, patience: Patience) -> Duration {
+        match patience {
+            Patience::Usual => PATIENCE + self.round_trip * 4,
+            Patience::Extended => LONGEST_REQUEST,
+        }
     }
 
     /// Keeps the running round from adding the peers' seen dots, which only a thorough exchange may do now.
@@ -120,7 +124,7 @@ impl Catalog {
             spared: BTreeSet::new(),
             heard: here,
             patience: step.now,
-            end: step.now + self.rounds.patience() * TRIES,
+            end: step.now + self.rounds.member_timeout(self.patience) * TRIES,
         };
         if step.electorate.may_vote() && !Bug::ListsWhatIsHere.is_planted() {
             self.spare_lagging(step, &mut round);
@@ -139,7 +143,7 @@ impl Catalog {
 
     /// Asks the responsive members for their own writes and those of the silent members.
     fn ask_all(&mut self, step: &Step<'_>, round: &mut Round) {
-        round.patience = step.now + self.rounds.patience();
+        round.patience = step.now + self.rounds.member_timeout(self.patience);
         for member in std::mem::take(&mut round.heard) {
             let is_meant = |origin: &Origin| origin.node == member || round.silent.contains(&origin.node);
             let origins = self.knowledge.seen().iter().map(|(origin, _)| *origin).filter(is_meant).collect();

@@ -13,7 +13,7 @@ use kepler_catalog::roster::council::{OperatorRefused, Peer, PendingRemovals};
 use kepler_catalog::roster::message::Mark;
 use kepler_catalog::roster::recoding::Goal;
 use kepler_types::access::CallerId;
-use kepler_types::fitness::Responsiveness;
+use kepler_types::fitness::{Patience, Responsiveness};
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -77,6 +77,8 @@ pub enum Input {
     View(Arc<View>),
     /// These members are not prompt: a request waits for them only if it needs them.
     Lagging(BTreeMap<NodeId, Responsiveness>),
+    /// How long requests wait for the members that they need.
+    Patience(Patience),
     /// The others lack the room for the chunks of these dead members, so they are not removed automatically.
     Indispensable(BTreeSet<NodeId>),
     /// The longest round trip to a distant member has changed: listings wait that much longer for answers.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kepler_catalog::storage::StorageError;
 use kepler_members::fitness::{DiskObservations, FitnessMonitor, Observations, PING_WITHIN, TICK};
 use kepler_members::replica;
-use kepler_types::fitness::Responsiveness;
+use kepler_types::fitness::{Patience, Responsiveness};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
@@ -79,7 +79,13 @@ impl Node {
         }
         let link = |peer| self.links[&peer];
         let lagging = Responsiveness::of_lagging(self.seat.id, &self.view, link, now);
+        let patience = self.patience();
+        self.replica.handle(&mut room.db, now, replica::Input::Patience(patience))?;
         self.replica.handle(&mut room.db, now, replica::Input::Lagging(lagging))
+    }
+
+    pub(super) fn patience(&self) -> Patience {
+        self.replica.council().roster().map(|roster| roster.patience(&self.view)).unwrap_or_default()
     }
 
     pub(super) fn answer_ping(&mut self, token: u64) {

@@ -112,7 +112,8 @@ impl Node {
         progress: Progress,
         chunk: ChunkId,
     ) {
-        let (leaf_size, within) = (Some(CHUNK_BYTES), Some(PLACEMENT_DEADLINE));
+        let leaf_size = Some(CHUNK_BYTES);
+        let within = Some(self.patience().timeout(PLACEMENT_DEADLINE));
         let terms = Terms { leaf_size, durability: upload.durability, ack_grace: ACK_GRACE, within };
         let machine = self.with_cluster(now, |cluster| ChunkWrite::new(cluster, chunk, terms));
         self.uploads.last += 1;
@@ -138,7 +139,7 @@ impl Node {
                             self.request(
                                 to,
                                 placing.question(request),
-                                now + DEADLINE,
+                                now + self.patience().timeout(DEADLINE),
                                 Sent::Store(id, request),
                             );
                         }
@@ -292,7 +293,7 @@ impl Node {
             is_deferred: upload.is_deferred,
             created_at: clocks.wall,
             by: None,
-            within: Duration::from_secs(9),
+            within: self.patience().timeout(Duration::from_secs(9)),
         };
         self.command(room, clocks.now, command, Issued::Publish { upload, progress: Box::new(progress) })
     }

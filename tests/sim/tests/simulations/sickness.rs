@@ -11,6 +11,7 @@ use kepler_testkit::effort::seeds;
 use crate::coding::TWO;
 
 const SLOW_DISK: Sickness = Sickness::Disk(Slow(Duration::from_millis(500)));
+const CRAWLING_DISK: Sickness = Sickness::Disk(Slow(Duration::from_secs(6)));
 
 /// A trial in every shape. The first machine is the one that falls sick.
 fn trials(sickness: Sickness) -> impl Iterator<Item = SickTrial> {
@@ -34,6 +35,7 @@ fn words(summary: &Summary) -> String {
 fn clients_do_not_wait_for_a_sick_machine_and_every_summary_names_it() {
     for (sickness, cause) in [
         (Sickness::Disk(Hung), "n0's disk does not answer."),
+        (CRAWLING_DISK, "n0's disk does not answer."),
         (SLOW_DISK, "n0's disk is slow."),
         (Sickness::Firewall, "n0 cannot reach the other machines."),
         (Sickness::OneWay, "n0 cannot reach the other machines."),
@@ -67,7 +69,7 @@ fn clients_do_not_wait_for_a_sick_machine_and_every_summary_names_it() {
 
 #[test]
 fn a_slow_machine_that_a_majority_needs_is_used() {
-    for trial in trials(SLOW_DISK) {
+    for trial in trials(SLOW_DISK).chain(trials(CRAWLING_DISK)) {
         let latencies = trial.without_third();
         assert!(latencies.iter().all(Option::is_some), "{trial:?}: {latencies:?}");
     }
