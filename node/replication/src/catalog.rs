@@ -18,6 +18,7 @@ use kepler_net::swarm;
 use kepler_net::swarm::{Inbound, Reply};
 use kepler_store::{DatabaseError, Room, Store};
 use kepler_types::access::CallerId;
+use kepler_types::fitness::Patience;
 use kepler_types::version::Dot;
 use kepler_types::wire::Message;
 use parking_lot::Mutex;
@@ -73,6 +74,8 @@ pub enum CommandError {
 pub struct CatalogHandle {
     store: Store,
     waiting: Arc<PendingWork>,
+    /// Returns [`Handles::patience`].
+    patience: Arc<dyn Fn() -> Patience + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -126,7 +129,8 @@ impl CatalogHandle {
         }
         // Removes the entry if the caller is cancelled before the command is sent.
         let mut entry = UnsentCommandGuard { waiting: &self.waiting, id: Some(id) };
-        let stuck = tokio::time::timeout(COMMAND_WITHIN, self.store.database().stuck());
+        let within = (self.patience)().timeout(COMMAND_WITHIN);
+        let stuck = tokio::time::timeout(within, self.store.database().stuck());
         let mut stuck = std::pin::pin!(stuck);
         let send = self.store.database().tell_replica(Input::Command(id, command));
         let sent = if harmless {
@@ -136,7 +140,7 @@ impl CatalogHandle {
             }
         } else {
             // A command that finishes a write waits for disk space. Otherwise its dot would stay open until a restart.
-            tokio::time::timeout(COMMAND_WITHIN, send).await.map_err(|_| CommandError::Busy)?
+            tokio::time::timeout(within, send).await.map_err(|_| CommandError::Busy)?
         };
         sent.map_err(|_| CommandError::Stopped)?;
         entry.id = None;
@@ -289,7 +293,10 @@ impl Driver {
     ) -> Result<(Self, CatalogHandle), DatabaseError> {
         let (sender, outputs) = mpsc::unbounded_channel();
         let waiting = Arc::<PendingWork>::default();
-        let catalog = CatalogHandle { store: handles.store.clone(), waiting: waiting.clone() };
+        let view = handles.view.clone();
+        let status = handles.roster_status.clone();
+        let patience = Arc::new(move || crate::patience(&view, &status));
+        let catalog = CatalogHandle { store: handles.store.clone(), waiting: waiting.clone(), patience };
         let send_outputs = move |batch: Vec<Output>| {
             waiting.backlog.fetch_add(batch.len(), Ordering::Relaxed);
             // The receiver is dropped only at shutdown.

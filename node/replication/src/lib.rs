@@ -30,7 +30,7 @@ use kepler_catalog::roster::council::PendingRemovals;
 use kepler_chunks::health;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
-use kepler_types::fitness::Fitness;
+use kepler_types::fitness::{Fitness, Patience};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
@@ -68,12 +68,29 @@ impl Handles {
         self.view.borrow().fitness(&self.me)
     }
 
+    /// See [`Roster::patience`].
+    pub fn patience(&self) -> Patience {
+        patience(&self.view, &self.roster_status)
+    }
+
+    /// Why this node's disk is too slow for writes, unless it is needed and writes wait for it.
+    pub fn disk_stall(&self) -> Option<String> {
+        let why = self.store.stall()?;
+        let is_awaited = self.fitness() == Fitness::SlowDisk && self.patience() == Patience::Extended;
+        if is_awaited { None } else { Some(why) }
+    }
+
     /// Whether gossip shows a majority of the roster.
     pub fn reaches_majority(&self) -> bool {
         let view = self.view.borrow().clone();
         let status = self.roster_status.borrow();
         status.roster().is_some_and(|roster| health::reaches_majority(self.me, roster, &view))
     }
+}
+
+fn patience(view: &watch::Receiver<Arc<View>>, status: &watch::Receiver<RosterStatus>) -> Patience {
+    let view = view.borrow().clone();
+    status.borrow().roster().map(|roster| roster.patience(&view)).unwrap_or_default()
 }
 
 /// Sends a request to a member, and parses the response. `None` if it fails or is malformed.

@@ -369,7 +369,7 @@ impl Cluster {
         if self.catalog.is_stuck() {
             return Err("its disk is full".into());
         }
-        if let Some(why) = self.handles.store.stall() {
+        if let Some(why) = self.handles.disk_stall() {
             return Err(why);
         }
         let standing = self.handles.roster_status.borrow().standing().clone();

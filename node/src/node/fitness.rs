@@ -9,7 +9,7 @@ use kepler_members::fitness::{DiskObservations, FitnessMonitor, Observations, PI
 use kepler_members::replica::Input;
 use kepler_net::swarm::PingKind;
 use kepler_replication::Handles;
-use kepler_types::fitness::{Fitness, Responsiveness, Speed};
+use kepler_types::fitness::{Fitness, Patience, Responsiveness, Speed};
 use kepler_types::level::FITNESS;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::View;
@@ -24,6 +24,7 @@ pub(super) struct FitnessCheck {
     announced: Fitness,
     /// What the catalog was told last.
     lagging: BTreeMap<NodeId, Responsiveness>,
+    patience: Patience,
 }
 
 impl FitnessCheck {
@@ -34,6 +35,7 @@ impl FitnessCheck {
             pings: JoinSet::new(),
             announced: Fitness::Fit,
             lagging: BTreeMap::new(),
+            patience: Patience::Usual,
         }
     }
 
@@ -96,6 +98,16 @@ impl FitnessCheck {
         Ok(())
     }
 
+    fn report_patience(&mut self) -> anyhow::Result<()> {
+        let patience = self.handles.patience();
+        let database = self.handles.store.database();
+        if patience != self.patience && database.try_tell_replica(Input::Patience(patience))? {
+            info!(?patience, "the timeouts of requests have changed");
+            self.patience = patience;
+        }
+        Ok(())
+    }
+
     async fn announce(&mut self) -> anyhow::Result<()> {
         let fitness = self.monitor.fitness();
         if fitness == self.announced {
@@ -124,6 +136,7 @@ impl Worker for FitnessCheck {
         self.mark_unreached();
         self.announce().await?;
         self.report_lagging(&view)?;
+        self.report_patience()?;
         Ok(Step::Idle)
     }
 

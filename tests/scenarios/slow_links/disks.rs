@@ -55,7 +55,7 @@ async fn writes_stop_waiting_for_a_slow_disk_and_health_names_it() -> Result<()>
 async fn a_node_whose_disk_stalls_refuses_writes_and_is_not_ready_until_it_recovers() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let node = &cluster.nodes[0];
-    let disk = SlowDisk::new(node, 3_500)?;
+    let disk = SlowDisk::new(node, 3_600_000)?;
     let is_refused = async || {
         let Ok(answer) = node.try_put("f", "", "x").await else { return false };
         answer.status() == StatusCode::SERVICE_UNAVAILABLE

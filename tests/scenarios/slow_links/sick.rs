@@ -81,3 +81,16 @@ async fn a_machine_behind_a_firewall_names_itself_and_commands_leave_it() -> Res
     cluster.network().heal()?;
     eventually("it saves again", async || sick.put("later", "x").await.is_ok()).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pair_saves_although_one_disk_takes_seconds_for_a_commit() -> Result<()> {
+    let cluster = Cluster::start(2).await?;
+    let [sick, healthy] = &cluster.nodes[..] else { anyhow::bail!("two nodes") };
+    let _disk = SlowDisk::new(sick, 3_200)?;
+    eventually("a save succeeds while the disk is named", async || {
+        let report = healthy.json::<SummaryReport>("/v1/summary").await;
+        let is_named = report.is_ok_and(|it| it.summary.saving.text.starts_with("node-a's disk is slow."));
+        healthy.put("note", "x").await.is_ok() && is_named
+    })
+    .await
+}

@@ -16,7 +16,7 @@ use super::*;
 /// The catalog of a cluster of one, with no task that executes its outputs.
 async fn handle(store: &Store) -> CatalogHandle {
     store.database().open_replica(founder(), |_| {}).await.unwrap();
-    CatalogHandle { store: store.clone(), waiting: Arc::default() }
+    CatalogHandle { store: store.clone(), waiting: Arc::default(), patience: Arc::new(Patience::default) }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

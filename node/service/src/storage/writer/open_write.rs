@@ -83,7 +83,11 @@ pub(super) struct Backend {
 impl Backend {
     /// The deadline of a write whose last byte has just arrived.
     pub fn answer_due(&self) -> Instant {
-        self.handles.store.now() + ANSWER_WITHIN
+        self.handles.store.now() + self.timeout(ANSWER_WITHIN)
+    }
+
+    fn timeout(&self, usual: Duration) -> Duration {
+        self.handles.patience().timeout(usual)
     }
 
     /// The voters of a name and their majority.
@@ -118,7 +122,7 @@ impl Backend {
             if let Ok(done) = tokio::time::timeout(STALL_CHECK, &mut step).await {
                 return done.map_err(Into::into);
             }
-            if let Some(why) = store.stall() {
+            if let Some(why) = self.handles.disk_stall() {
                 return Err(WriteError::NotReady(why));
             }
         }
@@ -158,7 +162,7 @@ impl OpenWrite {
         moved: Option<Moved>,
     ) -> Result<Self, WriteError> {
         let begin = Command::Begin { name: name.clone(), precondition, durability, moved };
-        if let Some(why) = backend.handles.store.stall() {
+        if let Some(why) = backend.handles.disk_stall() {
             return Err(WriteError::NotReady(why));
         }
         let began = backend.handles.store.now();
@@ -271,7 +275,10 @@ impl OpenWrite {
 
     /// How long placing a chunk may take.
     fn time_left(&self) -> Duration {
-        self.due.map_or(PLACEMENT_DEADLINE, |due| due.since(self.backend.handles.store.now()))
+        match self.due {
+            Some(due) => due.since(self.backend.handles.store.now()),
+            None => self.backend.timeout(PLACEMENT_DEADLINE),
+        }
     }
 
     /// Hashes a leaf and sends it to its owners.
@@ -289,8 +296,8 @@ impl OpenWrite {
                 tokio::task::spawn_blocking(move || SlicedChunk::hash(leaf)).await?
             };
             let size = chunk.size();
-            let placing =
-                backend.chunks.place_leaf(Source::Chunk(chunk), size, dot, durability, PLACEMENT_DEADLINE);
+            let within = backend.timeout(PLACEMENT_DEADLINE);
+            let placing = backend.chunks.place_leaf(Source::Chunk(chunk), size, dot, durability, within);
             Ok(vec![(placing.await?, size)])
         }))
     }
@@ -324,7 +331,8 @@ impl OpenWrite {
 
     /// Counts a placed chunk, and queues the owed copies once there is a batch of them.
     async fn note_placed(&mut self, placed: &PlacedChunk) -> Result<(), WriteError> {
-        self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
+        let within = self.backend.timeout(ANSWER_WITHIN);
+        self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + within)));
         self.is_deferred |= placed.is_deferred;
         match placed.scheme {
             Some(scheme) => self.progress.coded(scheme, &placed.acked),
