@@ -394,6 +394,11 @@ fn way_to_majority(facts: &Facts<'_>, members: usize, silent: &BTreeSet<NodeId>)
     let (heard, gone): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
         silent.iter().partition(|node| fitness::is_heard(facts, **node));
     if members - gone.len() > members / 2 {
+        let bad_disks: BTreeSet<NodeId> =
+            heard.iter().copied().filter(|node| fitness::has_bad_disk(facts, *node)).collect();
+        if !bad_disks.is_empty() {
+            return format!("Check the disk of {}", listed(&bad_disks));
+        }
         return format!(
             "Check the network of this machine, and then {}, whose gossip arrives",
             listed(&heard)

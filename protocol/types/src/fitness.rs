@@ -50,6 +50,10 @@ impl Fitness {
         matches!(self, Self::Fit)
     }
 
+    pub const fn blames_disk(self) -> bool {
+        matches!(self, Self::SlowDisk | Self::HungDisk)
+    }
+
     pub const fn is_unfit(self) -> bool {
         matches!(self.grade(), Grade::Unfit)
     }

@@ -344,7 +344,7 @@ impl ActiveWrite<'_> {
     }
 
     /// Describes the links on which a large chunk moved and then stopped, although their peers are still members in good
-    /// standing. `None` if there is none: then the peers are down, not slow.
+    /// standing. `None` if there is none: then the peers are down, or their disks are at fault.
     fn stalled_links(&self) -> Option<String> {
         if !matches!(&self.source, Source::Chunk(chunk) if chunk.size() > SMALL_BYTES) {
             return None;
@@ -352,6 +352,9 @@ impl ActiveWrite<'_> {
         let view = self.chunks.view();
         let links = self.chunks.handles.swarm.links();
         let stalled = self.pending.keys().filter(|node| **node != self.chunks.me()).filter_map(|peer| {
+            if view.fitness(peer).blames_disk() {
+                return None;
+            }
             let link = links.to(*peer).measured();
             let is_up = view.member(peer).is_some_and(|member| member.state.is_reachable());
             let measured = LinkInfo::from(&link).sending();

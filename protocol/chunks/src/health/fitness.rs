@@ -69,6 +69,10 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool,
     }
 }
 
+pub(super) fn has_bad_disk(facts: &Facts<'_>, node: NodeId) -> bool {
+    of(facts, node).blames_disk()
+}
+
 fn of(facts: &Facts<'_>, node: NodeId) -> Fitness {
     facts.conditions.get(&node).map(|condition| condition.fitness).unwrap_or_default()
 }

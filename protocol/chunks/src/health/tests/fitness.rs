@@ -135,3 +135,10 @@ fn a_broken_link_is_named_once_by_both_its_ends() {
         assert_eq!(report.summary.saving.text, "Saving works.");
     }
 }
+
+#[test]
+fn a_hung_disk_that_costs_the_majority_is_no_fault_of_the_network() {
+    let home = Home { ailing: Some(("n1", Fitness::HungDisk)), silent: &["n2"], unreached: &[] };
+    let said = reasons(&home.report().health);
+    assert!(said.contains("Check the disk of n1") && !said.contains("network"), "{said}");
+}
