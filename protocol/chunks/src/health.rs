@@ -28,6 +28,7 @@ mod network;
 mod onsets;
 mod recovery;
 mod report;
+mod self_doubt;
 mod summary;
 mod work;
 
@@ -49,6 +50,7 @@ pub use self::filling::{RemovalRisk, needs_absent_members};
 use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
+pub use self::self_doubt::SelfDoubt;
 pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;
 

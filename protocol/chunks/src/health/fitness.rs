@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use kepler_api::HealthStatus::Degraded;
-use kepler_api::{HealthProblem, NodeHealth, ProblemKind};
+use kepler_api::{Health, HealthProblem, NodeHealth, ProblemKind};
 use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
@@ -13,7 +13,7 @@ use kepler_types::view::State;
 use super::{Facts, Findings, MOST_NAMED, no_majority, note};
 
 /// The subject of the problem that the asked node is [isolated](is_isolated).
-pub(super) const ISOLATED: &str = "links";
+const ISOLATED: &str = "links";
 
 /// Whether the asked node's own links keep a majority from answering. It then knows nothing about the others.
 pub(super) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
@@ -31,6 +31,13 @@ pub(super) fn isolation() -> HealthProblem {
     let text =
         "this node hears the gossip of a majority, but gets no answers from their transfer ports".to_owned();
     no_majority(text).about(ISOLATED).remedy("Check the firewall and the network of this machine first")
+}
+
+pub(super) fn reports_isolation(health: &Health) -> bool {
+    health
+        .problems
+        .iter()
+        .any(|problem| problem.kind == ProblemKind::NO_MAJORITY && problem.subject == ISOLATED)
 }
 
 /// Drops the reports of unfit members, so that nothing counts on their copies or votes.

@@ -15,6 +15,7 @@ use kepler_alerts::{Check, Message, Occasion, WATCHERS, Watcher, check_period};
 use kepler_api::{AlertInfo, Durability, ProblemKind, SummaryReport};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_chunks::health::SelfDoubt;
 use kepler_offsite::webhook;
 use kepler_offsite::webhook::DeliveryFailure;
 use kepler_types::level;
@@ -32,6 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 struct Watch {
     alerts: Arc<Alerts>,
     watched: BTreeMap<String, WatchedAlert>,
+    doubt: SelfDoubt,
 }
 
 struct WatchedAlert {
@@ -47,7 +49,7 @@ struct WatchedAlert {
 impl Alerts {
     /// The worker that sends alerts and heartbeats.
     pub fn worker(self: Arc<Self>) -> impl Worker {
-        Watch { alerts: self, watched: BTreeMap::new() }
+        Watch { alerts: self, watched: BTreeMap::new(), doubt: SelfDoubt::default() }
     }
 
     /// The members that watch health. Members of an earlier release take turns among themselves.
@@ -97,7 +99,7 @@ impl Worker for Watch {
 impl Watch {
     /// Follows the records in this node's catalog.
     async fn read(&mut self) -> Result<()> {
-        let Self { alerts, watched } = self;
+        let Self { alerts, watched, .. } = self;
         let stored = alerts.local().await?;
         watched.retain(|id, _| stored.iter().any(|alert| alert.info.id == *id));
         // One alert that cannot be read does not keep the others from being sent.
@@ -131,8 +133,11 @@ impl Watch {
             watched.finish_delivery(alerts).now_or_never();
         }
         let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health, summary, watchers };
-        for watched in self.watched.values_mut() {
-            watched.start_delivery(check, alerts);
+        let view = alerts.handles.view.borrow().clone();
+        if !self.doubt.withholds(check.now, health, &view) {
+            for watched in self.watched.values_mut() {
+                watched.start_delivery(check, alerts);
+            }
         }
 
         let has = |kind: ProblemKind| health.problems.iter().any(|problem| problem.kind == kind);

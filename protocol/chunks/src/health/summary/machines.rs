@@ -71,9 +71,7 @@ impl Machines {
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
             restored,
             lost_majority,
-            is_isolated: health.problems.iter().any(|problem| {
-                problem.kind == ProblemKind::NO_MAJORITY && problem.subject == fitness::ISOLATED
-            }),
+            is_isolated: fitness::reports_isolation(health),
         }
     }
 

@@ -4,7 +4,7 @@ use kepler_api::{FilesState, MachineState, SavingState, SummaryReport, SummaryTo
 use kepler_testkit::samples;
 use kepler_types::fitness::Fitness;
 use kepler_types::level;
-use kepler_types::time::UnixMillis;
+use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::view::Member;
 
 use super::*;
@@ -19,7 +19,7 @@ struct Home {
 }
 
 impl Home {
-    fn report(&self) -> SummaryReport {
+    fn view(&self) -> View {
         let roster = roster(3, 3);
         let members = roster.members.iter().map(|(id, entry)| Member {
             id: *id,
@@ -27,7 +27,12 @@ impl Home {
             incarnation: 1,
             metadata: samples::metadata(entry.key, level::CURRENT),
         });
-        let view = View::new(1 << 30, members).with_fitness(self.ailing.map(|(node, it)| (id(node), it)));
+        View::new(1 << 30, members).with_fitness(self.ailing.map(|(node, it)| (id(node), it)))
+    }
+
+    fn report(&self) -> SummaryReport {
+        let roster = roster(3, 3);
+        let view = self.view();
         let (nodes, conditions) = NodeReport::split(roster.members.keys().map(|node| {
             let mut report = NodeReport::silent(*node);
             if !self.silent.contains(&node.as_str()) {
@@ -141,4 +146,17 @@ fn a_hung_disk_that_costs_the_majority_is_no_fault_of_the_network() {
     let home = Home { ailing: Some(("n1", Fitness::HungDisk)), silent: &["n2"], unreached: &[] };
     let said = reasons(&home.report().health);
     assert!(said.contains("Check the disk of n1") && !said.contains("network"), "{said}");
+}
+
+#[test]
+fn alerts_wait_for_the_own_verdict_while_a_majority_is_silent_but_not_for_ever() {
+    let mut doubt = SelfDoubt::default();
+    let mut withholds = |seconds: u64, home: &Home| {
+        doubt.withholds(Instant::from_micros(seconds * 1_000_000), &home.report().health, &home.view())
+    };
+    let unexplained = Home { silent: &["n1", "n2"], ..Home::default() };
+    assert!(!withholds(0, &Home { silent: &["n1"], ..Home::default() }));
+    assert!(withholds(1, &unexplained));
+    assert!(!withholds(20, &Home { ailing: Some(("n0", Fitness::CutOff)), ..unexplained }));
+    assert_eq!([100, 189, 190].map(|seconds| withholds(seconds, &unexplained)), [true, true, false]);
 }
