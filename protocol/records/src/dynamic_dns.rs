@@ -18,6 +18,7 @@ use kepler_types::level::{self, Level};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, Singleton};
 use kepler_types::time::{Instant, UnixMillis};
+use kepler_types::view::View;
 use minicbor::{Decode, Encode};
 
 /// The shortest pause between two updates. It is twice the timeout of one, so they arrive in order.
@@ -243,6 +244,16 @@ impl DynamicDnsRecord {
     #[must_use]
     pub fn confirmed(&self) -> Self {
         Self { doubt: None, ..self.clone() }
+    }
+
+    /// The listed nodes that may hold the name. An unfit one may only if all are unfit, since it still serves some reads.
+    ///
+    /// Suspects and slow nodes count, because providers limit how often the name moves.
+    pub fn eligible(&self, view: &View) -> Vec<NodeId> {
+        let is_alive = |node: &NodeId| view.member(node).is_some_and(|member| member.state.is_on_ring());
+        let alive = self.settings.nodes.iter().copied().filter(is_alive);
+        let (unfit, working): (Vec<_>, Vec<_>) = alive.partition(|node| view.fitness(node).is_unfit());
+        if working.is_empty() { unfit } else { working }
     }
 
     /// The record that begins the update `id`, if it is this node's turn. It may replace only this very record.

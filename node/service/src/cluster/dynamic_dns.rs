@@ -163,13 +163,14 @@ fn provider(url: &str) -> Result<String> {
 
 /// The state in this node's catalog; `None` while updates are off.
 pub async fn status(handles: &Handles, records: &Records) -> Result<Option<FollowStatus>, ReadError> {
-    Ok(read(records).await?.status(&alive(handles)))
+    let following = read(records).await?;
+    Ok(following.status(&eligible(handles, &following)))
 }
 
 /// A problem for health, while the name is not being updated or its last update is in doubt.
 pub async fn problem(handles: &Handles, records: &Records) -> Result<Option<HealthProblem>, ReadError> {
     let following = read(records).await?;
-    let cause = following.status(&alive(handles)).and_then(|status| status.problem);
+    let cause = following.status(&eligible(handles, &following)).and_then(|status| status.problem);
     let text = if following.is_in_doubt() {
         "the dynamic DNS name may not lead to a node"
     } else {
@@ -188,10 +189,8 @@ async fn read(records: &Records) -> Result<DynamicDnsRecord, ReadError> {
         .unwrap_or_default())
 }
 
-/// A suspect counts, so that a slow holder keeps the name.
-fn alive(handles: &Handles) -> Vec<NodeId> {
-    let view = handles.view.borrow();
-    view.members().filter(|member| member.state.is_on_ring()).map(|member| member.id).collect()
+fn eligible(handles: &Handles, following: &DynamicDnsRecord) -> Vec<NodeId> {
+    following.eligible(&handles.view.borrow())
 }
 
 /// What this node knows of its public address. Only a change matters.
@@ -246,7 +245,8 @@ impl Updater {
         self.check_name(&following).await?;
         let DynamicDns { handles, procedures, http_bind, .. } = &*self.dns;
         let id = u64::from_be_bytes(random::bytes()?);
-        let Some(claimed) = following.claim(id, &self.claimant, &alive(handles), handles.store.now()) else {
+        let eligible = eligible(handles, &following);
+        let Some(claimed) = following.claim(id, &self.claimant, &eligible, handles.store.now()) else {
             return Ok(());
         };
         let url = self.dns.url(&following).await?;
@@ -300,7 +300,7 @@ impl Updater {
     fn observe(&mut self, following: &DynamicDnsRecord) {
         let Handles { me, view, roster_status, swarm, store, .. } = &self.dns.handles;
         let view = view.borrow().clone();
-        let may_vote = roster_status.borrow().standing().is_ok();
+        let may_vote = roster_status.borrow().standing().is_ok() && !view.fitness(me).is_unfit();
         let has_majority = may_vote && self.dns.handles.reaches_majority();
         self.claimant.observe(following, has_majority, store.now());
         let location = Location {

@@ -1,3 +1,7 @@
+use kepler_testkit::samples::member;
+use kepler_types::fitness::Fitness;
+use kepler_types::view::State;
+
 use super::*;
 
 const HOUR: u64 = 3600;
@@ -211,5 +215,19 @@ fn a_flapping_first_node_never_delays_a_takeover() {
         homes.run(90, "abc");
         homes.run(30, "bc");
         assert_eq!(homes.record.holder, Some(node('b')));
+    }
+}
+
+#[test]
+fn an_unfit_node_is_eligible_only_if_no_listed_one_works() {
+    for (of_a, of_b, eligible) in [
+        (Fitness::HungDisk, State::Alive, "b"),
+        (Fitness::CutOff, State::Suspect, "b"),
+        (Fitness::SlowDisk, State::Alive, "ab"),
+        (Fitness::CutOff, State::Dead, "a"),
+    ] {
+        let members = [member("a", State::Alive), member("b", of_b), member("c", State::Alive)];
+        let view = View::without_ring(members).with_fitness([(node('a'), of_a)]);
+        assert_eq!(Homes::new().record.eligible(&view), Vec::from_iter(eligible.chars().map(node)));
     }
 }
