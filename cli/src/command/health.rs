@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use indicatif::HumanDuration;
 use kepler_protocol::api::endpoint::{GetHealth, GetStatus, GetSummary};
-use kepler_protocol::api::{Health, HealthStatus, NodeHealth, SettingsSource, SummaryReport};
+use kepler_protocol::api::{
+    Cluster, Health, HealthStatus, NodeHealth, SettingsSource, Summary, SummaryReport,
+};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, is_terminal, size, table, visible};
 
@@ -62,6 +64,15 @@ pub async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
         Err(error) if error.status() == Some(404) => Ok(None),
         report => report.map(Some),
     }
+}
+
+/// The summary, if a member gossips but counts as silent, as an unfit one does. It only explains, so a failure is `None`.
+pub async fn explain_silence(client: &Client, cluster: &Cluster, health: &Health) -> Option<Summary> {
+    let is_silent = |id| health.nodes.iter().any(|node| node.node == id && !node.answered);
+    if !cluster.members.iter().any(|member| member.status.is_running() && is_silent(member.id)) {
+        return None;
+    }
+    Some(fetch_summary(client).await.ok()??.summary)
 }
 
 /// Where the settings of the answering node are changed. It only words advice, so a failure is `None`.

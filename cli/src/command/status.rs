@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::caller::reads_everything;
 use super::cluster::{USAGE_HIDDEN, member_table};
-use super::health::{fetch_summary, spoken};
+use super::health::{explain_silence, fetch_summary, spoken};
 
 /// Notes are shown until there are this many reasons. Faults are all shown.
 const REASONS: usize = 3;
@@ -48,11 +48,14 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
         return output.print(report, |report| screen::text(report, &cluster, &quotas));
     }
     let (health, status) = futures::try_join!(client.call(GetHealth).send(), client.call(GetStatus).send())?;
-    let summary = report.map(|report| report.summary);
+    let summary = match report {
+        Some(report) => Some(report.summary),
+        None => explain_silence(client, &cluster, &health).await,
+    };
     output.print(&Report { summary, health, cluster, status, shows_usage, quotas }, text)
 }
 
-fn text(Report { health, cluster, status, shows_usage, quotas, .. }: &Report) -> String {
+fn text(Report { summary, health, cluster, status, shows_usage, quotas }: &Report) -> String {
     let mut lines = vec![format!("health  {}", spoken(health.status))];
     lines.extend(reasons(health).into_iter().map(|reason| format!("        {reason}")));
     lines.push(match shows_usage {
@@ -69,7 +72,7 @@ fn text(Report { health, cluster, status, shows_usage, quotas, .. }: &Report) ->
         lines.push(format!("space   {} used, {} free{history}", size(space.used), size(space.free)));
     }
     lines.extend(missing_safeguards(health));
-    lines.push(format!("\n{}", member_table(cluster, status.id, *shows_usage)));
+    lines.push(format!("\n{}", member_table(cluster, summary.as_ref(), status.id, *shows_usage)));
     lines.join("\n")
 }
 
