@@ -51,6 +51,7 @@ async fn a_machine_whose_disk_hangs_is_named_and_left_out() -> Result<()> {
     until_all_say(&cluster, "node-a's disk does not answer.", "Restart or unplug node-a.").await?;
     let refusal: Problem = sick.try_get("list").await?.json().await?;
     ensure!(refusal.detail.contains("its disk does not answer"), "{refusal:?}");
+    ensure!(run_on_first(&cluster, &["status"])?.contains("alive,unfit"));
     let photo = random_bytes(1, 300_000);
     healthy.put("photo", photo.clone()).await?;
 

@@ -131,7 +131,7 @@ fn peers(survey: &Survey) -> Vec<Finding> {
     let silent_relays: Vec<NodeId> =
         silent.filter(|member| is_public(&member.info)).map(|member| member.info.id).collect();
     // A silent relay comes first, because it explains the silence of others.
-    let mut members: Vec<&Member> = survey.members.iter().collect();
+    let mut members: Vec<&Member> = survey.members.iter().filter(|member| !member.has_hung_disk()).collect();
     members.sort_by_key(|member| !silent_relays.contains(&member.info.id));
     for member in members {
         let info = &member.info;
@@ -248,6 +248,11 @@ fn hidden(survey: &Survey, subject: &str) -> Option<Finding> {
 
 fn disks(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::from_iter(hidden(survey, "the state of the disks"));
+    for member in survey.members.iter().filter(|member| member.has_hung_disk()) {
+        let id = member.info.id;
+        let problem = format!("the disk of {id} does not answer");
+        findings.push(finding(Severity::Problem, &[id], problem, format!("restart or unplug {id}")));
+    }
     for (id, disk) in
         survey.health.nodes.iter().flat_map(|node| node.disks.iter().map(move |disk| (node.node, disk)))
     {

@@ -14,7 +14,8 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
     let me = &own.first()?.info;
     let id = survey.asked;
     let answers = |member: &&Member| {
-        survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
+        member.has_hung_disk()
+            || survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
     };
     let (running, others): (Vec<&Member>, Vec<&Member>) = others.into_iter().partition(answers);
     let is_forwarded = machine.is_some_and(|machine| machine.is_forwarded);

@@ -7,7 +7,8 @@ use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::api::endpoint::{GetAddress, GetCluster, GetHttps, GetRedundancy, GetStatus};
 use kepler_protocol::api::{
-    AddressInfo, Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, SettingsSource, Status,
+    AddressInfo, Advice, Cluster, Health, HttpsStatus, MachineState, MemberInfo, NodeStatus, SettingsSource,
+    Status, Summary,
 };
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
@@ -19,7 +20,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::command::caller::reads_everything;
-use crate::command::health::{fetch_health, fetch_settings_source};
+use crate::command::health::{explain_silence, fetch_health, fetch_settings_source};
 
 /// How long a port may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,6 +68,12 @@ pub struct Member {
     pub reach: Option<Reach>,
 }
 
+impl Member {
+    pub const fn has_hung_disk(&self) -> bool {
+        matches!(self.answer, Answer::HungDisk)
+    }
+}
+
 /// How far a connection gets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
@@ -81,6 +88,8 @@ pub enum Answer {
     Report(Box<Report>),
     /// It refuses the token that the node asked accepts.
     Unauthorized,
+    /// It was not asked, because it says that its disk does not answer.
+    HungDisk,
     /// It could not be asked, for this reason.
     None(String),
 }
@@ -99,6 +108,7 @@ pub struct Report {
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
+    let summary = explain_silence(client, &cluster, &health).await;
     let https = match client.call(GetHttps).send().await {
         // The key is no admin, or the node's release has no automatic https.
         Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(HttpsStatus::default()),
@@ -113,6 +123,9 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     bar.set_length(infos.len() as u64);
     let are_several_silent = health.nodes.iter().filter(|node| !node.answered).count() > 1;
     let examine = async |info: MemberInfo| {
+        if summary.as_ref().is_some_and(|summary| has_hung_disk(summary, info.id)) {
+            return Member { info, closed_ports: Vec::new(), answer: Answer::HungDisk, reach: None };
+        }
         let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
         let is_tried = if is_public(&info) { is_silent } else { !is_silent && are_several_silent };
         let reach = async { if is_tried { Some(reach(&info).await) } else { None } };
@@ -153,6 +166,14 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         https,
         shows_usage,
     })
+}
+
+/// The other unfit machines are cut off, and their remedy is about the network.
+fn has_hung_disk(summary: &Summary, id: NodeId) -> bool {
+    let mut remedies =
+        summary.remedies.iter().filter(|remedy| remedy.subject.as_deref() == Some(id.as_str()));
+    summary.machines.iter().any(|machine| machine.id == id && machine.state == MachineState::Unfit)
+        && remedies.any(|remedy| remedy.action == "restart-machine")
 }
 
 async fn unanswered_name(client: &Client, home: &AddressInfo) -> Option<String> {
