@@ -79,6 +79,9 @@ const HEARD_WITHIN: Duration = Duration::from_millis(500);
 /// The most members that a request for the cluster's state asks what they store.
 const REFRESHED_AT_ONCE: usize = 16;
 
+/// How often a request for the status checks whether the disk has stalled.
+const STALL_CHECK: Duration = Duration::from_millis(500);
+
 /// How often a clock that is not set is read again.
 const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
 
@@ -330,7 +333,7 @@ impl Cluster {
         let usage = self.handles.store.space().usage().await.map_err(|e| ReadError::Store(e.into()))?;
         let queue = self.handles.store.queue().status().await.map_err(|e| ReadError::Store(e.into()))?;
         let waiting_for = self.readiness().err();
-        let mut healing = self.responder.own_report().await.map(|report| report.health);
+        let mut healing = self.own_health().await;
         healing.iter_mut().for_each(api::NodeHealth::count_awaited);
         Ok(api::NodeStatus {
             id: self.handles.me,
@@ -359,6 +362,18 @@ impl Cluster {
             healing,
             bandwidth: self.handles.swarm.throttle().bandwidth(),
         })
+    }
+
+    /// `None` if the report waits for a stalled disk.
+    async fn own_health(&self) -> Option<api::NodeHealth> {
+        let mut report = self.responder.own_report();
+        loop {
+            match tokio::time::timeout(STALL_CHECK, &mut report).await {
+                Ok(report) => return Some(report?.health),
+                Err(_) if self.handles.store.stall().is_some() => return None,
+                Err(_) => {}
+            }
+        }
     }
 
     /// Whether this node is admitted and up to date, or what it is waiting for.
@@ -574,7 +589,7 @@ impl Cluster {
         let roster = roster_status.roster().map(AsRef::as_ref);
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);
-        let (nodes, conditions) = NodeReport::split(self.members.health(asked, &view).await);
+        let (nodes, conditions) = NodeReport::split(self.members.health_unless_hung(asked, &view).await);
         *self.settings_sources.lock() = conditions
             .iter()
             .filter_map(|(node, condition)| Some((*node, condition.settings_source?)))

@@ -19,6 +19,7 @@ use kepler_chunks::health::NodeReport;
 use kepler_net::swarm;
 use kepler_replication::Handles;
 use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Fitness;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -208,6 +209,19 @@ impl Members {
         let mut answers: Vec<NodeReport> = asking.buffer_unordered(ASKED_AT_ONCE).collect().await;
         answers.sort_by_key(|report| report.health.node);
         answers
+    }
+
+    /// The same, but a member whose disk hangs counts as silent without being asked.
+    pub async fn health_unless_hung(&self, nodes: BTreeSet<NodeId>, view: &View) -> Vec<NodeReport> {
+        let (hung, others) = nodes.into_iter().partition(|node| view.fitness(node) == Fitness::HungDisk);
+        let mut reports = self.health(others, view).await;
+        for node in hung {
+            let mut report = NodeReport::silent(node);
+            report.condition.fitness = Fitness::HungDisk;
+            reports.push(report);
+        }
+        reports.sort_by_key(|report| report.health.node);
+        reports
     }
 
     /// The background tasks of each member. An unreachable one is listed without being asked.

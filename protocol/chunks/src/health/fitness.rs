@@ -22,9 +22,10 @@ pub(super) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
     let half = roster.members.len() / 2;
     let has_bad_links =
         |node: &NodeHealth| matches!(of(facts, node.node), Fitness::CutOff | Fitness::SlowLinks);
+    let should_answer = |node: NodeId| is_heard(facts, node) && of(facts, node) != Fitness::HungDisk;
     members().any(|node| node.answered && has_bad_links(node))
         && members().filter(|node| node.answered).count() <= half
-        && members().filter(|node| node.answered || is_heard(facts, node.node)).count() > half
+        && members().filter(|node| node.answered || should_answer(node.node)).count() > half
 }
 
 pub(super) fn isolation() -> HealthProblem {
