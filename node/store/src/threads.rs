@@ -9,7 +9,8 @@ use tracing::warn;
 
 type AnyResult = Box<dyn Any + Send>;
 
-/// A limit on how much blocking work of one kind runs at once.
+/// A limit on how much blocking work of one kind runs at once. Clones share it.
+#[derive(Clone)]
 pub(crate) struct Slots(Arc<Semaphore>);
 
 impl Slots {
@@ -25,6 +26,15 @@ impl Slots {
             work()
         })
         .await
+    }
+
+    /// The same, but returns as soon as the work has started.
+    pub async fn start<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+        let permit = self.0.clone().acquire_owned().await.expect("never closed");
+        tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        })
     }
 }
 

@@ -43,6 +43,9 @@ const MAX_WAITING: usize = 256;
 /// The most images that are decoded at once, however many cores there are.
 const MAX_DECODERS: usize = 4;
 
+/// The most threads that read the cache, whose disk may hang.
+const MAX_CACHE_READERS: usize = 16;
+
 /// The most child processes at once. There is one for every two cores.
 const MAX_CHILDREN: usize = 2;
 
@@ -79,6 +82,7 @@ pub struct Thumbnails {
     cache: Arc<Cache>,
     waiting: Semaphore,
     sources: Budget,
+    cache_readers: Arc<Semaphore>,
     decoders: Arc<Semaphore>,
     decoding: Budget,
     children: Arc<Semaphore>,
@@ -107,6 +111,7 @@ impl Thumbnails {
             cache: Arc::new(Cache::new(folder, cache_bytes, cached_bytes)),
             waiting: Semaphore::new(MAX_WAITING),
             sources: Budget::new(SOURCE_BYTES),
+            cache_readers: Arc::new(Semaphore::new(MAX_CACHE_READERS)),
             decoders: Arc::new(Semaphore::new(cores.min(MAX_DECODERS))),
             decoding: Budget::new(DECODING_BYTES),
             children: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_CHILDREN))),
@@ -199,7 +204,12 @@ impl Thumbnails {
     async fn cached(&self, key: &str) -> Option<RenderResult> {
         let cache = self.cache.clone();
         let key = key.to_owned();
-        entry::decode(tokio::task::spawn_blocking(move || cache.get(&key)).await.ok()??, wall_clock())
+        let permit = self.cache_readers.clone().acquire_owned().await.expect("never closed");
+        let reading = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            cache.get(&key)
+        });
+        entry::decode(reading.await.ok()??, wall_clock())
     }
 
     /// Calls `render` in a thread, and caches its result. The thread owns the permits, so they outlast a client that

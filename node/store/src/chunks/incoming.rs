@@ -9,7 +9,6 @@ use tokio::task::JoinHandle;
 use super::StoredChunks;
 use crate::chunks::blobs::Sink;
 use crate::error::WriteError;
-use crate::threads::blocking;
 
 /// Smaller writes are gathered until they have this size.
 const PIECE: usize = 256 << 10;
@@ -107,7 +106,7 @@ impl IncomingChunk {
         self.pieces.push(rest);
         let store = self.store.clone();
         let pieces = self.pieces;
-        let disk = sink.as_ref().map(Sink::disk);
+        let own_slots = sink.as_ref().filter(|sink| sink.disk() != DiskId::DATA_DIR).map(Sink::appenders);
         let write = move || {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
             let _turn = sink.turn();
@@ -115,10 +114,10 @@ impl IncomingChunk {
             sink.write(&pieces)?;
             store.blobs.finish(sink)
         };
-        let (lock, kept) = if disk.is_some_and(|disk| disk != DiskId::DATA_DIR) {
+        let (lock, kept) = if let Some(slots) = own_slots {
             // The file cannot move to another disk any more, so it must not take a shared slot to one that hangs.
             let lock = self.store.blobs.lock_of(&id).lock_owned().await;
-            blocking(move || (lock, write())).await
+            slots.run(move || (lock, write())).await
         } else {
             self.store.blobs.run_locked(&id, write).await
         };
@@ -127,18 +126,17 @@ impl IncomingChunk {
 
     async fn pass_on(&mut self) -> Result<(), WriteError> {
         let pieces = std::mem::take(&mut self.pieces);
-        let sink = self.settle().await?;
-        let store = self.store.clone();
-        let id = self.id;
-        let size = self.size;
+        // A chunk of several pieces has had a file from the start, unless a write has failed.
+        let mut sink = self.settle().await?.ok_or_else(|| self.broken())?;
         let checksum = self.checksum;
-        self.writing = Some(tokio::task::spawn_blocking(move || {
-            let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
+        let slots = sink.appenders();
+        let write = move || {
             let _turn = sink.turn();
             sink.expect_checksum(checksum);
             sink.write(&pieces)?;
             Ok(sink)
-        }));
+        };
+        self.writing = Some(slots.start(write).await);
         Ok(())
     }
 

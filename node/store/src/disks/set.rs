@@ -19,6 +19,10 @@ use parking_lot::{Mutex, RwLock};
 use super::gate::{Gate, Turn};
 use crate::error::StalledDiskError;
 use crate::layout::Layout;
+use crate::threads::Slots;
+
+/// The most threads that write incoming chunks to one disk. A transfer that is given up leaves its thread on a hung disk.
+pub(crate) const APPENDERS: usize = 32;
 
 /// About how long it takes until the next check of the disks.
 const UNTIL_CHECKED: Duration = Duration::from_secs(1);
@@ -150,6 +154,8 @@ pub(crate) struct Disk {
     state: Mutex<State>,
     /// `None` for the data directory: if that hangs, so does the database.
     gate: Option<Arc<Gate>>,
+    /// For writes to files that are open already, which the gate cannot refuse.
+    pub appenders: Slots,
 }
 
 /// What is known of a disk at one moment.
@@ -256,7 +262,12 @@ impl Disk {
             stamped_change: 0,
             adoption: None,
         };
-        Arc::new(Self { id, state: Mutex::new(state), gate: (id != DiskId::DATA_DIR).then(Gate::new) })
+        Arc::new(Self {
+            id,
+            state: Mutex::new(state),
+            gate: (id != DiskId::DATA_DIR).then(Gate::new),
+            appenders: Slots::new(APPENDERS),
+        })
     }
 
     /// Waits for a turn to use the disk. A stalled one becomes suspect: its routine check reads only the kernel's cache, and

@@ -33,7 +33,7 @@ use crate::database::{Database, Room};
 use crate::disks::file_system::FileSystem;
 use crate::disks::set::{Claim, Disk, DiskSet};
 use crate::error::{DiskError, SpaceShortage, WriteError};
-use crate::threads::blocking;
+use crate::threads::Slots;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
@@ -82,6 +82,9 @@ const NEARLY_FULL: u64 = 16 << 20;
 /// What the rewrite of a pack leaves to the database, for the commit that frees the old pack.
 const FOR_A_COMMIT: u64 = 4 << 20;
 
+/// The most threads that measure the free space for requests.
+pub(crate) const MEASURERS: usize = 8;
+
 /// When the data directory gets a new file.
 #[derive(Clone, Copy)]
 enum DataDirUse {
@@ -101,6 +104,7 @@ pub struct Space {
     min_free: u64,
     capacity: Capacity,
     last_measurement: LastMeasurement,
+    pub(crate) measurers: Slots,
     /// For which writes this clone checks the space.
     class: WriteClass,
 }
@@ -122,6 +126,7 @@ impl Space {
             min_free,
             capacity,
             last_measurement: LastMeasurement::default(),
+            measurers: Slots::new(MEASURERS),
             class: WriteClass::Client,
         }
     }
@@ -153,7 +158,7 @@ impl Space {
     /// Used and free space.
     pub async fn usage(&self) -> Result<Usage, WriteError> {
         let this = self.clone();
-        let mut volumes = vec![blocking(move || this.measure()).await?];
+        let mut volumes = vec![self.measurers.run(move || this.measure()).await?];
         volumes.extend(self.other_volumes());
         let total = disks::total(&volumes, self.reserve());
         let free = total.free;
@@ -399,7 +404,10 @@ impl Space {
         // Under a user quota only the database notices that the disk is full.
         self.db.room() == Room::Enough
             && self.capacity.left().is_none_or(|left| left >= bytes)
-            && blocking(move || this.has_room_elsewhere(bytes) || this.check_reserve(bytes).is_ok()).await
+            && self
+                .measurers
+                .run(move || this.has_room_elsewhere(bytes) || this.check_reserve(bytes).is_ok())
+                .await
     }
 
     /// Counts a small chunk against `CAPACITY`, in the transaction that stores it.

@@ -12,7 +12,8 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::*;
 use crate::disks::gate::Turn;
-use crate::disks::set::Disk;
+use crate::disks::set::{APPENDERS, Disk};
+use crate::disks::space::MEASURERS;
 
 /// A data directory with the folders `a` and `b` beside it, and the chunks that were stored.
 struct Machine {
@@ -707,6 +708,38 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
     assert_eq!(reads.count().await, AT_ONCE);
     settle(&store).await;
     machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn work_above_the_cap_of_hung_threads_waits_and_then_succeeds() {
+    let machine = Machine::new();
+    let store = machine.open(&[]).await;
+    let chunk = Chunk::new(Codec::Raw, Bytes::from(vec![7; 1 << 20]));
+    let mut incoming = store.chunks().receive(chunk.id(), 1 << 20).await.unwrap();
+    let disk = store.chunks().blobs().disks().get(kepler_api::DiskId::DATA_DIR).unwrap();
+    let lock = Arc::new(tokio::sync::Mutex::new(()));
+    let hang = lock.lock().await;
+    for (slots, cap) in [(&disk.appenders, APPENDERS), (&store.space().measurers, MEASURERS)] {
+        for _ in 0..cap {
+            let lock = lock.clone();
+            // Its caller gives up, but the thread keeps its slot.
+            drop(slots.start(move || drop(lock.blocking_lock())).await);
+        }
+    }
+    let mut usage = Box::pin(store.space().usage());
+    let mut writing = Box::pin(async {
+        for piece in chunk.bytes().chunks(256 << 10) {
+            incoming.write(Bytes::copy_from_slice(piece)).await.unwrap();
+        }
+        incoming.finish(&[dot(1)]).await
+    });
+    let either = futures::future::select(&mut usage, &mut writing);
+    assert!(tokio::time::timeout(std::time::Duration::from_millis(500), either).await.is_err());
+
+    drop(hang);
+    usage.await.unwrap();
+    writing.await.unwrap();
+    assert_eq!(store.chunks().read(chunk.id()).await.unwrap(), chunk);
 }
 
 #[tokio::test]

@@ -24,6 +24,7 @@ use crate::disks::set::Claim;
 use crate::disks::space::capacity::SpaceReservation;
 use crate::error::{DiskError, OpenError, ReadError, WriteError};
 use crate::layout::{Layout, if_there, sync_folder};
+use crate::threads::Slots;
 
 /// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
 const LIST_FOLDER_FROM: usize = 4;
@@ -73,6 +74,10 @@ impl Sink {
 
     pub fn disk(&self) -> DiskId {
         self.claim.disk.id
+    }
+
+    pub(crate) fn appenders(&self) -> Slots {
+        self.claim.disk.appenders.clone()
     }
 
     /// Counts a write to this file among the operations on its disk.
