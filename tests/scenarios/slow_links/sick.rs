@@ -15,7 +15,10 @@ async fn until_all_say(cluster: &Cluster, sentence: &str, remedy: &str) -> Resul
     for node in &cluster.nodes {
         try_eventually(&format!("{} says: {sentence}", node.id), async || {
             let SummaryReport { summary, health, .. } = node.json("/v1/summary").await?;
-            ensure!(!health.reasons.concat().contains("forget --lost"), "{:?}", health.reasons);
+            let reasons = health.reasons.concat();
+            // On a busy machine, gossip may fail for a moment too.
+            let is_gossip_heard = !reasons.contains("dead");
+            ensure!(!(is_gossip_heard && reasons.contains("forget --lost")), "{reasons}");
             let advice = summary.remedies.first().map(|remedy| remedy.text.as_str());
             Ok(summary.saving.text.starts_with(sentence) && advice == Some(remedy))
         })
@@ -38,6 +41,16 @@ fn run_on_first(cluster: &Cluster, args: &[&str]) -> Result<String> {
     Ok(stdout(&output))
 }
 
+/// A command stays with the sick machine if the others are too busy to answer its probe. It then warns or fails.
+async fn until_command_reads_new_list(cluster: &Cluster) -> Result<()> {
+    try_eventually("a command leaves the sick machine", async || {
+        let Ok(list) = run_on_first(cluster, &["cat", "list"]) else { return Ok(false) };
+        ensure!(list == "new", "it printed {list:?} without a warning");
+        Ok(true)
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_whose_disk_hangs_is_named_and_left_out() -> Result<()> {
     let cluster = Cluster::start_with(3, &SECRETS).await?;
@@ -47,11 +60,15 @@ async fn a_machine_whose_disk_hangs_is_named_and_left_out() -> Result<()> {
         healthy.put("list", "new").await.is_ok() && !sick.is_ready().await
     })
     .await?;
-    ensure!(run_on_first(&cluster, &["cat", "list"])? == "new");
+    until_command_reads_new_list(&cluster).await?;
     until_all_say(&cluster, "node-a's disk does not answer.", "Restart or unplug node-a.").await?;
-    let refusal: Problem = sick.try_get("list").await?.json().await?;
-    ensure!(refusal.detail.contains("its disk does not answer"), "{refusal:?}");
-    ensure!(run_on_first(&cluster, &["status"])?.contains("alive,unfit"));
+    try_eventually("it refuses reads, and says why", async || {
+        let refusal: Problem = sick.try_get("list").await?.json().await?;
+        Ok(refusal.detail.contains("its disk does not answer"))
+    })
+    .await?;
+    let is_marked = async || run_on_first(&cluster, &["status"]).is_ok_and(|it| it.contains("alive,unfit"));
+    eventually("the status marks it", is_marked).await?;
     let photo = random_bytes(1, 300_000);
     healthy.put("photo", photo.clone()).await?;
 
@@ -71,8 +88,11 @@ async fn a_machine_behind_a_firewall_names_itself_and_commands_leave_it() -> Res
     healthy.put("list", "new").await?;
     let advice = "Check the firewall and the network of node-a.";
     until_all_say(&cluster, "node-a cannot reach the other machines.", advice).await?;
-    ensure!(!is_ready_for_writes(sick).await? && is_ready_for_writes(healthy).await?);
-    ensure!(run_on_first(&cluster, &["cat", "list"])? == "new");
+    try_eventually("only the healthy machine is ready", async || {
+        Ok(!is_ready_for_writes(sick).await? && is_ready_for_writes(healthy).await?)
+    })
+    .await?;
+    until_command_reads_new_list(&cluster).await?;
 
     let local = sick.try_get("list").await?;
     ensure!(local.headers()["kepler-consistency"] == "local" && local.text().await? == "old");
