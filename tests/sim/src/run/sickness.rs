@@ -79,11 +79,32 @@ impl SickTrial {
 
     /// Switches the third machine off too, so that every request needs the sick one.
     pub fn without_third(&self) -> Latencies {
+        self.lose_third().latencies()
+    }
+
+    /// The same, but returns how long a save takes to fail, and the gateway's summary at the time `after` the cure.
+    pub fn cured_without_third(&self, after: Duration) -> (Duration, Summary) {
+        let mut run = self.lose_third();
+        let began = run.world.now();
+        assert_eq!(
+            run.latency(run.clients.acknowledged.len(), Kind::Put),
+            None,
+            "it saves without a majority"
+        );
+        let failed_after = run.world.now().since(began);
+        run.cure();
+        run.advance(after);
+        let summary = run.judge_summary(GATEWAY, |_| ());
+        assert!(run.ledger.violations.is_empty(), "{self:?}: {:#?}", run.ledger.violations);
+        (failed_after, summary)
+    }
+
+    fn lose_third(&self) -> Run<Node> {
         let mut run = self.fall_sick();
         run.work_for(ADAPTED_AFTER);
         run.world.kill(THIRD, false);
         run.advance(ADAPTED_AFTER / 3);
-        run.latencies()
+        run
     }
 
     /// Ends the sickness after `time`. Returns the summaries of every second until well after that.

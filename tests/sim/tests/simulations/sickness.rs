@@ -76,6 +76,16 @@ fn a_slow_machine_that_a_majority_needs_is_used() {
 }
 
 #[test]
+fn a_needed_machine_that_cannot_work_fails_saves_in_time_and_counts_again_once_cured() {
+    let soon = Duration::from_secs(10);
+    for trial in [Sickness::Disk(Hung), Sickness::OneWay].into_iter().flat_map(trials) {
+        let (failed_after, cured) = trial.cured_without_third(soon);
+        assert!(failed_after <= soon, "{trial:?}: {failed_after:?}");
+        assert_eq!(cured.saving.state, SavingState::Works, "{trial:?}: {cured:?}");
+    }
+}
+
+#[test]
 fn a_disk_that_spins_up_fails_no_write_and_is_not_named() {
     for trial in trials(Sickness::Disk(Hung)) {
         let (summaries, violations) = trial.passing_after(Duration::from_secs(15));
