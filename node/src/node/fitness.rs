@@ -100,6 +100,7 @@ impl FitnessCheck {
 
     fn report_patience(&mut self) -> anyhow::Result<()> {
         let patience = self.handles.patience();
+        *self.handles.swarm.links().patience() = patience;
         let database = self.handles.store.database();
         if patience != self.patience && database.try_tell_replica(Input::Patience(patience))? {
             info!(?patience, "the timeouts of requests have changed");

@@ -459,7 +459,7 @@ impl Handle {
     /// Asks about so many chunks on a line. Calls do not wait behind a long question.
     async fn about_chunks(&self, at: NodeId, chunks: usize, question: Question) -> Result<Bytes, PeerError> {
         let (kind, patience) = match chunks <= LINE_IDS {
-            true => (LineKind::Shared, CONNECT),
+            true => (LineKind::Shared, self.links().patience().timeout(CONNECT)),
             false => (LineKind::Overflow, self.inner.limits.answer),
         };
         let asking = async {

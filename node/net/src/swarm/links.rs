@@ -11,7 +11,7 @@ use kepler_base::throttle::Throttle;
 use kepler_chunks::forwarding::ForwardingState;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::SMALL_BYTES;
-use kepler_types::fitness::Speed;
+use kepler_types::fitness::{Patience, Speed};
 use kepler_types::link;
 use kepler_types::link::{Direction, MIN_WINDOW, Uplink};
 use kepler_types::node_id::NodeId;
@@ -38,6 +38,7 @@ pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
     forwarding: Mutex<ForwardingState>,
     own_speed: Mutex<Speed>,
+    patience: Mutex<Patience>,
     shared: Arc<SharedUplink>,
 }
 
@@ -62,6 +63,7 @@ impl Default for Links {
             peers: Mutex::default(),
             forwarding: Mutex::default(),
             own_speed: Mutex::default(),
+            patience: Mutex::default(),
             shared: Arc::new(SharedUplink { origin, uplink: Mutex::default(), pacer }),
         }
     }
@@ -94,6 +96,11 @@ impl Links {
     /// The figures with which this node answers a ping.
     pub fn own_speed(&self) -> MutexGuard<'_, Speed> {
         self.own_speed.lock()
+    }
+
+    /// How long questions about chunks wait for a peer, which commits a reference before it answers.
+    pub fn patience(&self) -> MutexGuard<'_, Patience> {
+        self.patience.lock()
     }
 
     /// The peers that gossip, but answer no ping.

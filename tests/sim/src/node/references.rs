@@ -96,7 +96,7 @@ impl Node {
                 None => Question::Adopt(chunk, vec![upload.dot]),
             };
             round.outstanding += 1;
-            self.request(node, question, now + DEADLINE, Sent::Refer(key));
+            self.request(node, question, now + self.patience().timeout(DEADLINE), Sent::Refer(key));
         }
         self.references.rounds.insert(key, round);
     }
