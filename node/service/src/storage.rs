@@ -62,6 +62,7 @@ use self::recent::RecentActivity;
 pub use self::records::Records;
 pub use self::responder::Responder;
 pub(crate) use self::room_check::RoomCheck;
+use self::writer::{Backend, SpaceAccounting};
 pub(crate) use self::writer::{Options, Role, Writer};
 use crate::{Config, Limits};
 
@@ -126,18 +127,14 @@ impl Storage {
         let admission = Arc::new(Admission::new(store.clone()));
         let room_check = Arc::new(RoomCheck::new(handles, chunks.clone(), members.clone()));
         let discards = Arc::new(Discards::new(handles));
-        let writer = Arc::new(Writer::new(
-            handles,
-            catalog.clone(),
-            chunks.clone(),
-            names.clone(),
-            LocalBuckets::new(names.clone(), members.clone(), &leases),
-            admission.clone(),
-            room_check.clone(),
-            discards.clone(),
-            chunk_size,
-            queue_grew,
-        ));
+        let backend = Backend::new(handles, catalog.clone(), chunks.clone(), names.clone(), queue_grew);
+        let space = SpaceAccounting {
+            admission: admission.clone(),
+            room_check: room_check.clone(),
+            discards: discards.clone(),
+        };
+        let buckets = LocalBuckets::new(names.clone(), members.clone(), &leases);
+        let writer = Arc::new(Writer::new(backend, names.clone(), space, buckets, chunk_size));
         let records = Records::new(store.clone(), names.clone(), reader.clone(), writer.clone());
         let past =
             Arc::new(Past::new(store.clone(), names.clone(), writer.clone(), members.clone(), gc_grace));

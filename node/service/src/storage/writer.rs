@@ -23,43 +23,43 @@ use kepler_api::Durability;
 use kepler_catalog::command::{Command, Outcome, Precondition};
 use kepler_catalog::relocation::{Relocation, needs_two_steps};
 use kepler_records::history::object_version::Label;
-use kepler_replication::Handles;
-use kepler_replication::catalog::CatalogHandle;
-use kepler_replication::chunks::Chunks;
 use kepler_types::access::CallerId;
 use kepler_types::attributes::Attributes;
-use kepler_types::file_meta::pinned;
+use kepler_types::file_meta::{Time, pinned};
 use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Fate, Moved, Version};
-use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
-use self::clock::Clock;
 pub use self::labels::Role;
-use self::open_write::{Backend, OpenWrite};
-use self::originals::Originals;
+pub use self::open_write::Backend;
+use self::open_write::{OpenWrite, StoredContent};
 use self::pieces::Pieces;
 use crate::common::error::refused;
-use crate::storage::admission::Admission;
+use crate::storage::admission::{Admission, QuotaReservation};
 use crate::storage::bucket_cache::LocalBuckets;
 use crate::storage::discards::Discards;
 use crate::storage::names::Names;
 use crate::storage::room_check::RoomCheck;
-use crate::{ContentPiece, Receipt, Source, WriteError, WriteRequest};
+use crate::{ContentPiece, Description, Receipt, Source, SumsLater, WriteError, WriteRequest};
 
 /// The catalog's write side.
 pub struct Writer {
     backend: Arc<Backend>,
     names: Arc<Names>,
-    admission: Arc<Admission>,
-    room_check: Arc<RoomCheck>,
-    discards: Arc<Discards>,
+    space: SpaceAccounting,
     buckets: LocalBuckets,
     chunk_size: usize,
     /// Writes that clients have started; shutdown waits for them.
     in_progress: TaskTracker,
+}
+
+/// The parts that grant a write its room, and take it back.
+pub struct SpaceAccounting {
+    pub admission: Arc<Admission>,
+    pub room_check: Arc<RoomCheck>,
+    pub discards: Arc<Discards>,
 }
 
 /// What the services add to a client's [`WriteRequest`].
@@ -77,34 +77,32 @@ pub struct Options {
     pub is_admitted: bool,
 }
 
+/// A request whose sources are found, and to which the rules of its bucket are applied.
+struct WritePlan {
+    name: Name,
+    precondition: Precondition,
+    durability: Durability,
+    content: PlannedContent,
+}
+
+struct PlannedContent {
+    pieces: Pieces,
+    description: Description,
+    sums: Option<SumsLater>,
+    /// The pinned date of the file that is copied.
+    date: Option<Time>,
+}
+
 impl Writer {
-    #[allow(clippy::too_many_arguments)]
     pub fn new(
-        handles: &Handles,
-        catalog: CatalogHandle,
-        chunks: Chunks,
+        backend: Backend,
         names: Arc<Names>,
+        space: SpaceAccounting,
         buckets: LocalBuckets,
-        admission: Arc<Admission>,
-        room_check: Arc<RoomCheck>,
-        discards: Arc<Discards>,
         chunk_size: usize,
-        queue_grew: Arc<Notify>,
     ) -> Self {
-        let originals = Arc::new(Originals::new(names.clone(), chunks.clone(), handles.store.clone()));
-        let clock = Clock::default();
-        let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock };
         let in_progress = TaskTracker::new();
-        Self {
-            backend: Arc::new(backend),
-            names,
-            admission,
-            room_check,
-            discards,
-            buckets,
-            chunk_size,
-            in_progress,
-        }
+        Self { backend: Arc::new(backend), names, space, buckets, chunk_size, in_progress }
     }
 
     /// The size into which this node cuts new files.
@@ -148,9 +146,32 @@ impl Writer {
     }
 
     async fn write_unboxed(&self, request: WriteRequest, options: Options) -> Result<Receipt, WriteError> {
-        let WriteRequest { name, pieces, description, precondition, durability, sums } = request;
-        let Options { chunk_size, moved, by, role, is_admitted } = options;
         let due = self.backend.answer_due();
+        let WritePlan { name, precondition, durability, content } = self.describe(request, &options).await?;
+        let source_file = content.pieces.file_read(&name);
+        // The deadline of an upload starts with its last byte.
+        let due = content.pieces.are_stored().then_some(due);
+
+        let mut reservation =
+            self.admit(&name, content.pieces.size(), content.pieces.announced(), &options).await?;
+
+        let mut write =
+            OpenWrite::begin(&self.backend, &name, precondition, durability, due, options.moved).await?;
+        let dot = write.dot();
+        let stored = self.store(&mut write, &name, content, &mut reservation).await;
+
+        let published = write.publish(stored, source_file, options.by).await;
+
+        drop(reservation);
+        if let Err(error) = &published {
+            self.clean_up(&name, dot, error).await;
+        }
+        published
+    }
+
+    async fn describe(&self, request: WriteRequest, options: &Options) -> Result<WritePlan, WriteError> {
+        let WriteRequest { name, pieces, description, precondition, durability, sums } = request;
+        let Options { chunk_size, moved, role, .. } = options;
         let is_edit = pieces.iter().any(
             |piece| matches!(piece, ContentPiece::Part { from: Source::Name(from, None), .. } if *from == name),
         );
@@ -172,41 +193,58 @@ impl Writer {
             Some(dot) if is_edit && precondition == Precondition::None => Precondition::Head(dot),
             _ => precondition,
         };
-        let source_file = pieces.file_read(&name);
-        let ends = moved.as_ref().map(|moved| &moved.name);
-        let mut admitted = match role {
+        let content = PlannedContent { pieces, description, sums, date };
+        Ok(WritePlan { name, precondition, durability, content })
+    }
+
+    /// Reserves room in the quotas, and refuses an upload that does not fit the disks.
+    async fn admit(
+        &self,
+        name: &Name,
+        size: u64,
+        announced: u64,
+        options: &Options,
+    ) -> Result<QuotaReservation, WriteError> {
+        let SpaceAccounting { admission, room_check, .. } = &self.space;
+        let ends = options.moved.as_ref().map(|moved| &moved.name);
+        let reservation = match options.role {
             // Otherwise a bucket at its quota could not delete a current version.
-            Role::Reinstated(_) => self.admission.exempt(&name),
-            Role::New(_) if is_admitted => self.admission.exempt(&name),
-            Role::New(_) => self.admission.admit(&name, ends, pieces.size()).await?,
+            Role::Reinstated(_) => admission.exempt(name),
+            Role::New(_) if options.is_admitted => admission.exempt(name),
+            Role::New(_) => admission.admit(name, ends, size).await?,
         };
-        self.room_check.admit(&name, pieces.announced()).await?;
-        // The deadline of an upload starts with its last byte.
-        let due = pieces.are_stored().then_some(due);
-        let mut write = OpenWrite::begin(&self.backend, &name, precondition, durability, due, moved).await?;
-        let stored = write.store(pieces, description, &mut admitted).await;
-        let mut stored = match (stored, sums) {
-            (Ok(stored), Some(sums)) => stored.with_sums(sums).await,
-            (stored, _) => stored,
-        };
-        if let Ok(stored) = &mut stored
-            && let Some(date) = date
-            && self.can_pin_date(&name)
+        room_check.admit(name, announced).await?;
+        Ok(reservation)
+    }
+
+    /// Stores the chunks, and adds the checksums and the date to the attributes.
+    async fn store(
+        &self,
+        write: &mut OpenWrite,
+        name: &Name,
+        content: PlannedContent,
+        reservation: &mut QuotaReservation,
+    ) -> Result<StoredContent, WriteError> {
+        let mut stored = write.store(content.pieces, content.description, reservation).await?;
+        if let Some(sums) = content.sums {
+            stored = stored.with_sums(sums).await?;
+        }
+        if let Some(date) = content.date
+            && self.can_pin_date(name)
         {
             stored.pin_date(date);
         }
-        let dot = write.dot();
-        let result = write.finish(stored, source_file, by).await;
-        drop(admitted);
-        match &result {
-            Err(error) if error.is_too_large() => {
-                self.room_check.note_failure(&name, error);
-                self.discards.discard([dot].into()).await;
-            }
-            Err(WriteError::Body(_)) => self.discards.note_interrupted(dot),
-            _ => {}
+        Ok(stored)
+    }
+
+    /// Gives back the room of a write that did not fit, and notes an interrupted one.
+    async fn clean_up(&self, name: &Name, dot: Dot, error: &WriteError) {
+        if error.is_too_large() {
+            self.space.room_check.note_failure(name, error);
+            self.space.discards.discard([dot].into()).await;
+        } else if matches!(error, WriteError::Body(_)) {
+            self.space.discards.note_interrupted(dot);
         }
-        result
     }
 
     /// Whether `name` is a user's file, and no member is known to predate pinned dates.

@@ -36,6 +36,7 @@ use super::originals::{Originals, StoredChunk};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
 use crate::storage::admission::QuotaReservation;
+use crate::storage::names::Names;
 use crate::{BodyError, Description, Receipt, SumsLater, WriteError};
 
 /// A write is answered within this time after its last byte, or after the last progress of one of its chunks.
@@ -70,17 +71,28 @@ const OWED_BATCH: usize = 1_024;
 type PlacementTask = AbortOnDropHandle<Result<Vec<(PlacedChunk, usize)>, WriteError>>;
 
 /// What all writes share.
-pub(super) struct Backend {
+pub struct Backend {
     pub handles: Handles,
     pub catalog: CatalogHandle,
     pub chunks: Chunks,
-    pub originals: Arc<Originals>,
+    pub(super) originals: Arc<Originals>,
     /// Notified when copies are added to the replication queue.
     pub queue_grew: Arc<Notify>,
-    pub clock: Clock,
+    pub(super) clock: Clock,
 }
 
 impl Backend {
+    pub fn new(
+        handles: &Handles,
+        catalog: CatalogHandle,
+        chunks: Chunks,
+        names: Arc<Names>,
+        queue_grew: Arc<Notify>,
+    ) -> Self {
+        let originals = Arc::new(Originals::new(names, chunks.clone(), handles.store.clone()));
+        Self { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock: Clock::default() }
+    }
+
     /// The deadline of a write whose last byte has just arrived.
     pub fn answer_due(&self) -> Instant {
         self.handles.store.now() + self.timeout(ANSWER_WITHIN)
@@ -368,7 +380,7 @@ impl OpenWrite {
     }
 
     /// Publishes the version, or aborts the write if storing failed. For `source_file`, see [`Command::Publish`].
-    pub async fn finish(
+    pub async fn publish(
         mut self,
         stored: Result<StoredContent, WriteError>,
         source_file: Option<Box<Dot>>,
