@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { request, setToken, Unreachable } from './http';
 import { identity } from './identity';
-import { put } from './upload';
+import { sendBody } from './upload';
 
 const ID = '0123456789abcdeffedcba9876543210';
 
@@ -36,7 +36,7 @@ it.each([
 	await interrupt();
 	const stranger = serve('alive');
 	await expect(request('/v1/me')).rejects.toThrow(Unreachable);
-	await expect(put('/v1/files/a', {}, new Blob(), () => {}, new AbortController().signal)).rejects.toThrow(Unreachable);
+	await expect(sendBody('PUT', '/v1/files/a', {}, new Blob(), () => {}, new AbortController().signal)).rejects.toThrow(Unreachable);
 	expect(await identity.isMemberAt('http://192.168.1.2:3000')).toBe(false);
 	expect(stranger()).not.toContain('secret');
 	expect(stranger()).not.toContain(ID);

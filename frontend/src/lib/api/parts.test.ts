@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { ApiError } from './http';
 import { uploadInParts } from './parts';
-import { put, type UploadOptions } from './upload';
+import { sendBody, type UploadOptions } from './upload';
 
 vi.mock('./upload');
 afterEach(() => vi.unstubAllGlobals());
@@ -16,7 +16,7 @@ test.each([
 		return Response.json({ uploads: [], id: 'u', part_bytes: 4 });
 	});
 	const refusal = new ApiError('refused', status, '', '', null, {});
-	vi.mocked(put).mockRejectedValue(refusal);
+	vi.mocked(sendBody).mockRejectedValue(refusal);
 	const options = { name: 'a', body: new Blob(['abc']), signal: new AbortController().signal };
 
 	await expect(uploadInParts(options as UploadOptions)).rejects.toBe(refusal);

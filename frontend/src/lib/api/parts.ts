@@ -7,7 +7,7 @@
 import { cidOf } from '$lib/content/cid';
 import { authHeaders, ApiError, json, request, Unreachable } from './http';
 import type { Receipt, StagedUpload, StagedUploads, UploadPart } from './types';
-import { put, type UploadOptions } from './upload';
+import { sendBody, type UploadOptions } from './upload';
 
 /** Files from this size on are sent in parts. */
 export const LARGE_BYTES = 64 << 20;
@@ -81,7 +81,7 @@ async function sendAndComplete(staged: StagedUpload, options: UploadOptions): Pr
 			const isThere = known?.size === part.size && known.cid === (await cidOf(part, staged.part_bytes, { signal }));
 			if (!isThere) {
 				const path = `/v1/uploads/${staged.id}/${index + 1}`;
-				await persist(signal, () => put<UploadPart>(path, {}, part, (bytes) => progress(index, bytes), signal));
+				await persist(signal, () => sendBody<UploadPart>('PUT', path, {}, part, (bytes) => progress(index, bytes), signal));
 			}
 			progress(index, part.size);
 		}

@@ -31,11 +31,12 @@ export function upload(options: UploadOptions): Promise<Receipt> {
 	const attributes = Object.entries(options.attributes).map((pair) => pair.map(encodeURIComponent).join('=')).join('&');
 	const headers = { 'Content-Type': options.contentType, ...(attributes ? { 'Kepler-Attributes': attributes } : {}), ...condition };
 	const path = `${filePath(options.name)}?durability=${options.durability}`;
-	return put<Receipt>(path, headers, options.body, options.onProgress, options.signal);
+	return sendBody<Receipt>('PUT', path, headers, options.body, options.onProgress, options.signal);
 }
 
 /** Sends a body and reads the answer. @throws as {@link upload}. */
-export async function put<T>(
+export async function sendBody<T>(
+	method: 'PUT' | 'POST',
 	path: string,
 	headers: Record<string, string>,
 	body: Blob,
@@ -58,7 +59,7 @@ export async function put<T>(
 			signal.removeEventListener('abort', abort);
 			act();
 		};
-		xhr.open('PUT', path);
+		xhr.open(method, path);
 		for (const [name, value] of Object.entries({ ...authHeaders(), ...headers })) xhr.setRequestHeader(name, value);
 		xhr.upload.onprogress = (event) => {
 			progressAt = Date.now();
