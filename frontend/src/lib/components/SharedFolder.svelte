@@ -31,8 +31,14 @@
 
 	onMount(() => {
 		void folder.load();
-		const stop = whenReceived(() => void folder.load());
+		// The files of a page arrive together, and need only one listing.
+		let reload: ReturnType<typeof setTimeout> | undefined;
+		const stop = whenReceived(() => {
+			clearTimeout(reload);
+			reload = setTimeout(() => void folder.load());
+		});
 		return () => {
+			clearTimeout(reload);
 			stop();
 			folder.stop();
 		};
