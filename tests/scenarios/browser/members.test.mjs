@@ -8,7 +8,7 @@ import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { acceptWelcome, createUser, openTab } from '../../harness/browser/family.mjs';
-import { act, row } from '../../harness/browser/files.mjs';
+import { act, row, stored } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
 import { inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { openIphone } from '../../harness/browser/iphone.mjs';
@@ -43,6 +43,41 @@ async function selectAllBut(page, name) {
 	await page.getByRole('button', { name: 'Select all' }).click();
 	await box.uncheck();
 }
+
+test('small files go in pages, for a member and through an upload link, and each has its own outcome', async () => {
+	const page = await member({ name: 'paula' });
+	const names = Array.from({ length: 24 }, (_, i) => `é "${i}".txt`);
+	const drop = async (target) => {
+		const dataTransfer = await target.evaluateHandle((names) => {
+			const transfer = new DataTransfer();
+			for (const name of names) transfer.items.add(new File([`${name}\n`], name, { lastModified: Date.UTC(2019, 6, 14) }));
+			return transfer;
+		}, names);
+		await target.dispatchEvent('body', 'drop', { dataTransfer });
+	};
+	await node.put(`paula/${names[5]}`, 'other');
+	await node.put(`paula/${names[0]}`, `${names[0]}\n`);
+	await drop(page);
+	await press(page, 'Replace');
+	await see(page, '23 files stored, 1 already there');
+	for (const name of names) assert.equal(String(await stored(node, `paula/${name}`)), `${name}\n`);
+	const { files } = await node.json('/v1/files?prefix=paula/é');
+	for (const file of files.slice(1)) assert.deepEqual([file.content_type, file.attributes.mtime], ['text/plain', '2019-07-14T00:00:00.000Z']);
+
+	const body = JSON.stringify({ name: 'inbox', kind: 'link', grants: [{ right: 'add', on: 'paula/' }] });
+	const { id, secret } = await (await node.fetch('/v1/keys', { method: 'POST', body })).json();
+	const friend = await phone();
+	await friend.goto(`${node.url}/share#${id}.${secret}`);
+	await see(friend, 'Choose files');
+	await drop(friend);
+	await see(friend, '24 files have arrived');
+	assert.equal((await node.json('/v1/files?prefix=paula/é')).files.length, 48);
+	for (const sender of [page, friend]) {
+		const writes = sender.requests.filter((url) => url.includes('?durability='));
+		assert.deepEqual(new Set(writes), new Set([`${node.url}/v1/pages?durability=quorum`]));
+		await close(sender);
+	}
+});
 
 test('a member shares 20 photos with a relative and with another member', async () => {
 	const anna = await member({ name: 'anna' });

@@ -235,16 +235,19 @@ test('thousands of small files say how many are done, at which pace and what fai
 	const page = await open(browser, `${node.url}/files/thousands`, { allow: [ALLOW.full] });
 	const dock = page.getByTestId('uploads');
 	const total = FULL ? 10_000 : 2_000;
-	let broken = true;
-	// The node's part is another matter: each file is answered at once, every hundredth with a failure.
-	await page.route('**/v1/files/thousands/**', async (route) => {
+	// The node's part is another matter: every hundredth file fails in its page, and succeeds when it is retried alone.
+	const replicas = { wanted: 3, acked: 3, nodes: [], queued: [] };
+	const receipt = (name) => ({ name, cid: 'c', size: 4, chunks: 1, version: 'n.1.1', created_at: '2026-03-01T12:00:00.000Z', durability: 'quorum', replicas });
+	const failed = { type: 'disk-full', title: 'Disk full', status: 507, detail: 'the disk is full' };
+	await page.route('**/v1/pages?*', async (route) => {
+		const index = JSON.parse(route.request().postData().split('\n')[0]);
+		// The upload must not finish before the test has looked at it.
+		await setTimeout(60 * index.length);
+		return route.fulfill({ json: { files: index.map(({ name }) => (name.endsWith('00.txt') ? { failed } : { stored: receipt(name) })) } });
+	});
+	await page.route('**/v1/files/thousands/**', (route) => {
 		const name = decodeURIComponent(new URL(route.request().url()).pathname.slice('/v1/files/'.length));
-		if (broken && name.endsWith('00.txt')) return route.fulfill({ status: 507, json: { type: 'disk-full', title: 'Disk full', status: 507, detail: 'the disk is full' } });
-		if (route.request().method() === 'HEAD') return route.fulfill({ status: 404 });
-		// The smaller number must not be finished before the test has looked at it.
-		if (!FULL && broken) await setTimeout(100);
-		const replicas = { wanted: 3, acked: 3, nodes: [], queued: [] };
-		return route.fulfill({ json: { name, cid: 'c', size: 4, chunks: 1, version: 'n.1.1', created_at: '2026-03-01T12:00:00.000Z', durability: 'quorum', replicas } });
+		return route.fulfill(route.request().method() === 'HEAD' ? { status: 404 } : { json: receipt(name) });
 	});
 	const dropped = async (count) => {
 		const data = await page.evaluateHandle((count) => {
@@ -263,7 +266,6 @@ test('thousands of small files say how many are done, at which pace and what fai
 	await dock.getByText(/failed so far$/).waitFor();
 	await dock.getByRole('button', { name: 'Cancel all' }).click();
 	await dock.getByRole('heading', { name: /uploads? failed$/ }).waitFor();
-	broken = false;
 	await dock.getByRole('button', { name: 'Retry failed' }).click();
 	await dock.getByRole('heading', { name: /files stored$/ }).waitFor();
 	await page.unrouteAll({ behavior: 'ignoreErrors' });

@@ -4,20 +4,24 @@
  * There may be thousands. So what is said of all of them is added up a few times a second, and not with every change of one.
  */
 import { api, ApiError, type Durability, type FileEntry, type Head, type Receipt } from '$lib/api';
+import { PageSender, SMALL_BYTES } from '$lib/api/pages';
 import { LARGE_BYTES, uploadInParts } from '$lib/api/parts';
-import { upload } from '$lib/api/upload';
+import { upload, type UploadOptions } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/meta';
 import { isVisual, kindOf, typeOf } from '$lib/format/kind';
 import { Batch, type Answer } from './batch';
 import { explain } from './explain';
 import { settings } from './settings.svelte';
+import { Slots } from './slots';
 
 /** `taken`: another file has the name, and the user is asked. `kept`: that file stays. `present`: this very file was stored before. */
 export type UploadState = 'waiting' | 'checking' | 'sending' | 'finishing' | 'taken' | 'kept' | 'present' | 'done' | 'failed' | 'cancelled';
 
 /** A browser has six connections to a host; events, lists and previews need the others. */
 const AT_ONCE = 3;
+/** Fewer small files gain little by pages. */
+const MIN_PAGED_FILES = 16;
 const DEFAULT_CHUNK_BYTES = 4 << 20;
 /** Of larger files it is asked first whether the name is free: a node may say so only when all is sent. */
 const LOOK_BYTES = 1 << 20;
@@ -44,6 +48,8 @@ export class Upload {
 	there: Head | null = null;
 	/** The user's choice for this file's collision. It overrides that of the batch. */
 	answer: Answer | null = null;
+	/** Shared by the small files of a large batch. */
+	pages: PageSender | null = null;
 	abort = new AbortController();
 	#last = { at: 0, sent: 0 };
 
@@ -111,6 +117,8 @@ class Uploads {
 
 	#next = 1;
 	#running = 0;
+	/** An attempt needs a slot for requests of its own, but none while it waits for a page. Its signal identifies it. */
+	#slots = new Slots<AbortSignal>(AT_ONCE);
 	#queue: Upload[] = [];
 	/** Where in the queue those begin that still wait. */
 	#first = 0;
@@ -126,6 +134,11 @@ class Uploads {
 	add(files: { file: File; name: string }[]): void {
 		const batch = new Batch(files.map(({ name }) => name));
 		const added = files.map(({ file, name }) => new Upload(this.#next++, file, name, settings.durability, batch));
+		const small = added.filter(({ file }) => file.size <= SMALL_BYTES);
+		if (small.length >= MIN_PAGED_FILES) {
+			const pages = new PageSender(settings.durability);
+			for (const item of small) item.pages = pages;
+		}
 		this.items = [...this.items, ...added];
 		this.#send(added);
 	}
@@ -215,7 +228,11 @@ class Uploads {
 	}
 
 	#again(items: Upload[]): void {
-		for (const item of items) item.reset();
+		for (const item of items) {
+			item.reset();
+			// Its page may have caused the failure.
+			item.pages = null;
+		}
 		this.#send(items);
 	}
 
@@ -231,12 +248,13 @@ class Uploads {
 	}
 
 	#pump(): void {
-		while (this.#running < AT_ONCE) {
+		while (this.#slots.hasRoom) {
 			const item = this.#queue[this.#first];
 			if (!item) {
 				[this.#queue, this.#first] = [[], 0];
 				return;
 			}
+			if (item.state === 'waiting' && item.pages?.isFull) return;
 			this.#first += 1;
 			// Cancelled meanwhile.
 			if (item.state !== 'waiting') continue;
@@ -250,13 +268,27 @@ class Uploads {
 		}
 	}
 
+	/** Writes a file in a page, alone or in parts. */
+	async #store({ file, pages }: Upload, options: UploadOptions): Promise<Receipt> {
+		// Read first, because an unreadable file would fail its whole page.
+		const content = pages?.isOpen ? await file.arrayBuffer().catch(() => null) : null;
+		if (pages && content) {
+			const outcome = pages.send(options, content);
+			this.#slots.release(options.signal);
+			this.#pump();
+			const receipt = await outcome;
+			if (receipt) return receipt;
+			await this.#slots.acquire(options.signal);
+		}
+		return file.size >= LARGE_BYTES ? uploadInParts(options) : upload(options);
+	}
+
 	/** Sends a file, or returns why it was not sent. `force` sends it even if the name already has its content. */
 	async #write(item: Upload, force: boolean, signal: AbortSignal): Promise<Receipt | 'present' | 'kept' | 'taken'> {
 		const { batch } = item;
 		if (!item.there && (item.file.size > LOOK_BYTES || item.isPhotoOrVideo || item.hasNamesake)) item.there = await look(item, signal);
-		const store = item.file.size >= LARGE_BYTES ? uploadInParts : upload;
 		const send = (over: string | null | undefined) =>
-			store({
+			this.#store(item, {
 				name: item.name,
 				body: item.file,
 				contentType: typeOf(item.file.name, item.file.type),
@@ -275,6 +307,7 @@ class Uploads {
 				item.there = await look(item, signal);
 			}
 			if (item.there && answer !== 'replace') return answer === 'keep' ? 'kept' : 'taken';
+			signal.throwIfAborted();
 			item.state = 'sending';
 			try {
 				return await send(item.there ? api.versionOf(item.there) : null);
@@ -284,6 +317,7 @@ class Uploads {
 				if (!(isFastWithoutQuorum || error.status === 412) || changed === MOST_CHANGES) throw error;
 				const expected = item.there?.etag;
 				item.sent = 0;
+				await this.#slots.acquire(signal);
 				item.there = await look(item, signal);
 				// A conditional write needs a quorum, so check the condition against this node's own view.
 				// A version that the node does not know survives as a conflict.
@@ -294,6 +328,7 @@ class Uploads {
 
 	async #run(item: Upload): Promise<void> {
 		const signal = item.abort.signal;
+		await this.#slots.acquire(signal);
 		try {
 			item.attempts += 1;
 			const there = item.attempts > 1 ? await isThere(item, signal) : null;
@@ -314,11 +349,14 @@ class Uploads {
 			for (const listener of this.#listeners) listener(result);
 		} catch (error) {
 			if (signal.aborted) {
-				item.state = 'cancelled';
+				const wasRetried = signal !== item.abort.signal;
+				if (!wasRetried) item.state = 'cancelled';
 				return;
 			}
 			item.error = explain(error);
 			item.state = 'failed';
+		} finally {
+			this.#slots.release(signal);
 		}
 	}
 }

@@ -6,6 +6,8 @@ import { settings } from './settings.svelte';
 import { uploads } from './uploads.svelte';
 
 vi.mock('$lib/api/upload', () => ({ upload: vi.fn() }));
+// Every file goes alone here. paged-uploads.test.ts covers pages.
+vi.mock('$lib/api/pages', () => ({ SMALL_BYTES: -1 }));
 
 const receipt = (name: string, acked: number): Receipt => ({
 	name, cid: 'c', size: 3, chunks: 1, version: 'n.1.2', created_at: '2026-03-01T00:00:00.000Z', durability: 'quorum',
