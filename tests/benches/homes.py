@@ -22,6 +22,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from wire import add_wire, ip
+
 PROGRAMS = Path(os.environ["KEPLER_BIN_DIR"]).resolve()
 GARAGE = shutil.which(os.environ.get("GARAGE", "garage"))
 MIB = int(os.environ.get("BENCH_HOMES_MIB", 100))
@@ -78,15 +80,9 @@ class Network:
 
     def add_line(self, home, delay_ms):
         near, far, hub = f"{self.tag}near{home}", f"{self.tag}far{home}", self.folder / f"hub{home}"
-        run("ip", "-batch", "-", stdin=f"tuntap add {near} mode tap\ntuntap add {far} mode tap\nnetns add {self.router(home)}\n")
-        self.spawn(["vde_switch", "--hub", "--tap", near, "--sock", hub])
-        wait_for("the hub has its device", lambda: (hub / "ctl").exists() and "NO-CARRIER" not in self.show_up(near))
-        self.spawn(["wirefilter", "-v", f"{hub}:tap://{far}", "-d", delay_ms])
-        lines = f"link set {far} master {self.tag} txqueuelen 5000 up\nlink set {near} down\n"
-        run("ip", "-batch", "-", stdin=lines + f"link set {near} netns {self.router(home)} name wan txqueuelen 5000\n")
-
-    def show_up(self, device):
-        return run("ip", "-batch", "-", stdin=f"link set {device} up\nlink show {device}\n")
+        add_wire(near, far, delay_ms, hub, self.spawn)
+        router = self.router(home)
+        ip(f"netns add {router}", f"link set {far} master {self.tag} up", f"link set {near} netns {router} name wan")
 
     def add_host(self, home):
         host, router = self.host(home), self.router(home)
