@@ -214,5 +214,6 @@ def main(clusters: ExitStack) -> None:
     print_table(rest, {row: [ratio(of[own], of.get(label)) for label in rest] for row, of in rates.items()})
 
 
-with ExitStack() as stack:
-    main(stack)
+if __name__ == "__main__":
+    with ExitStack() as stack:
+        main(stack)

@@ -42,6 +42,8 @@ def spread(values: list[float] | None) -> str:
         return "-"
     median = statistics.median(values)
     digits = 2 if median < 10 else 1 if median < 100 else 0
+    if len(values) == 1:
+        return f"{median:,.{digits}f}"
     return f"{median:,.{digits}f} ({min(values):,.{digits}f} to {max(values):,.{digits}f})"
 
 

@@ -1,9 +1,9 @@
-/* Preloaded by tests/benches/rivals: adds 10 ms to each fsync, about what a spinning disk takes. */
+/* Preloaded by tests/benches/rivals: adds DELAY_MS to each fsync. A spinning disk takes 10 to 15 ms. */
 #include <sys/syscall.h>
 #include <unistd.h>
 
 static int delayed(long call, int descriptor) {
-    usleep(10000);
+    usleep(DELAY_MS * 1000);
     return syscall(call, descriptor);
 }
 

@@ -95,12 +95,16 @@ class Nodes:
         process.wait()
 
 
+def slow_disk(folder: Path, delay_ms: int) -> dict[str, str]:
+    """The variables that delay each fsync of a node, by a library that is built in `folder`."""
+    library = str(folder / "slow_fsync.so")
+    run(["cc", "-shared", "-fPIC", f"-DDELAY_MS={delay_ms}", "-o", library, "tests/benches/slow_fsync.c"])
+    return {"LD_PRELOAD": library}
+
+
 def start_kepler(nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_slow_disk: bool = False, base: int = 3600) -> Endpoint:
     """Uses the ports just above `base`."""
-    common = {}
-    if has_slow_disk:
-        common["LD_PRELOAD"] = str(nodes.folder / "slow_fsync.so")
-        run(["cc", "-shared", "-fPIC", "-o", common["LD_PRELOAD"], "tests/benches/slow_fsync.c"])
+    common = slow_disk(nodes.folder, 10) if has_slow_disk else {}
     for node in NODES:
         # Fails if another server has the port, which would otherwise get the load.
         socket.create_server((LOOPBACK, base + node)).close()
@@ -119,10 +123,10 @@ def start_kepler(nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_
     return Endpoint(LOOPBACK, base + 1, BUCKET, "root", "kepler") if is_s3 else native
 
 
-def check_members(url: str) -> None:
+def check_members(url: str, *curl_flags: str) -> None:
     """A node that has not met the others yet would store fewer copies."""
     run([*CURL, f"{url}/readyz"])
-    cluster = json.loads(run([*CURL, f"{url}/v1/cluster"]))
+    cluster = json.loads(run([*CURL, *curl_flags, f"{url}/v1/cluster"]))
     alive = [member for member in cluster["members"] if member["status"] == "alive"]
     roster = cluster.get("roster") or {"members": []}
     if len(alive) != len(NODES) or len(roster["members"]) != len(NODES):

@@ -36,7 +36,7 @@ class Client:
 
     nodes: Nodes
     endpoint: Endpoint
-    cpu_of_nodes: Callable[[], float]
+    cpu_of_nodes: Callable[[], float] = lambda: 0.0
 
     def kepler(self, *arguments: str | Path) -> list[str | Path]:
         return [Path(self.nodes.program).with_name("kepler"), "--url", self.endpoint.url, *arguments, "--quiet"]
