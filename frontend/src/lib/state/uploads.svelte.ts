@@ -283,9 +283,10 @@ class Uploads {
 		return file.size >= LARGE_BYTES ? uploadInParts(options) : upload(options);
 	}
 
-	/** Sends a file, or returns why it was not sent. `force` sends it even if the name already has its content. */
-	async #write(item: Upload, force: boolean, signal: AbortSignal): Promise<Receipt | 'present' | 'kept' | 'taken'> {
+	/** Sends a file, or returns why it was not sent. `unconfirmed` is a version with its content but no receipt, which it replaces. */
+	async #write(item: Upload, unconfirmed: Head | null, signal: AbortSignal): Promise<Receipt | 'present' | 'kept' | 'taken'> {
 		const { batch } = item;
+		if (unconfirmed) item.there = unconfirmed;
 		if (!item.there && (item.file.size > LOOK_BYTES || item.isPhotoOrVideo || item.hasNamesake)) item.there = await look(item, signal);
 		const send = (over: string | null | undefined) =>
 			this.#store(item, {
@@ -299,9 +300,10 @@ class Uploads {
 				signal
 			});
 		for (let changed = 0; ; changed += 1) {
-			if (!force && (await wasUploaded(item, signal))) return 'present';
-			const answer = item.answer ?? batch.answer;
-			const keepsBoth = item.hasNamesake || answer === 'both';
+			if (!unconfirmed && (await wasUploaded(item, signal))) return 'present';
+			const isOwnVersion = unconfirmed !== null && item.there?.etag === unconfirmed.etag;
+			const answer = isOwnVersion ? 'replace' : (item.answer ?? batch.answer);
+			const keepsBoth = (item.hasNamesake && !isOwnVersion) || answer === 'both';
 			while (keepsBoth && (item.there || !batch.claim(item.name, item.id))) {
 				item.name = batch.nextName(item.wantedName);
 				item.there = await look(item, signal);
@@ -338,7 +340,7 @@ class Uploads {
 				item.receipt = await confirm(item, there, signal);
 				item.skipped = item.receipt !== null;
 			}
-			const result = item.receipt ?? (await this.#write(item, there !== null, signal));
+			const result = item.receipt ?? (await this.#write(item, there, signal));
 			if (typeof result === 'string') {
 				item.state = result;
 				return;

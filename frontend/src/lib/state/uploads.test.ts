@@ -65,6 +65,21 @@ describe('an upload that is tried again', () => {
 		stop();
 	});
 
+	it('replaces its own content without a question, for a member who may not copy by CID', async () => {
+		vi.mocked(upload).mockRejectedValueOnce(new Unreachable());
+		vi.mocked(upload).mockImplementation(async ({ name, over }) => {
+			if (over !== 'n.1.1') throw new ApiError('precondition-failed', 412, 'it is there');
+			return receipt(name, 3);
+		});
+		await node([problem('not-found', 404)]);
+		uploads.add([{ file: body, name: 'r/f.txt' }]);
+		const item = uploads.items.at(-1)!;
+		await until(() => expect(item.state).toBe('failed'));
+		uploads.retry(item);
+		await until(() => expect(['done', 'taken']).toContain(item.state));
+		expect(item.state).toBe('done');
+	});
+
 	it('sends its bytes after all where what was there is gone or replaced, or nobody else can be asked and none needs to be', async () => {
 		const answers = [['quorum', problem('precondition-failed', 412)], ['quorum', problem('not-found', 404)], ['fast', problem('no-quorum', 503)]] as const;
 		for (const [durability, answer] of answers) {
