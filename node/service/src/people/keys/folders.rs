@@ -1,5 +1,7 @@
 //! Keeps the records of homes and shared folders ([`kepler_records::sharing`]) bound to their folders.
 
+mod memberships;
+
 use std::time::Duration;
 
 use kepler_api::Durability;
@@ -135,7 +137,7 @@ impl Keys {
     }
 
     /// Whether this node's catalog has no name in a folder.
-    pub(super) async fn is_vacant(&self, folder: &Name) -> Result<bool, ReadError> {
+    async fn is_vacant(&self, folder: &Name) -> Result<bool, ReadError> {
         Ok(self.store.catalog().list(folder.to_string(), None, None, 1).await?.files.is_empty())
     }
 
@@ -163,7 +165,7 @@ impl Keys {
     }
 
     /// The record of the folder `name`, which may not be stored yet. A missing folder is made.
-    pub(super) async fn folder_at(&self, name: &Name) -> Result<SharedFolder, WriteError> {
+    async fn folder_at(&self, name: &Name) -> Result<SharedFolder, WriteError> {
         let known = self.shared_folders(|folder| folder.name() == name).await?;
         if let Some(folder) = known.into_iter().find(SharedFolder::exists) {
             return Ok(folder);
@@ -194,7 +196,7 @@ impl Keys {
     }
 
     /// When a folder's marker ended, if it has. Where history cannot tell, the time leaves its members nothing to see.
-    pub(super) async fn deleted_at(
+    async fn deleted_at(
         &self,
         folder: &SharedFolder,
         least: Consistency,

@@ -6,6 +6,9 @@
 //! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
 //! nodes alike, and are bound once the last member is upgraded.
 
+mod ended_links;
+mod selections;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
@@ -85,14 +88,6 @@ impl Keys {
             if let Some(file) = self.identify(&name).await? {
                 targets.insert(name, file);
             }
-        }
-        Ok(())
-    }
-
-    /// Makes versions carry their file's identity from now on.
-    pub(super) async fn track_files(&self) -> Result<(), WriteError> {
-        if self.records.get_local::<FileTracking>(&Singleton).await?.is_none() {
-            self.records.put(&Singleton, &FileTracking, Durability::Quorum).await?;
         }
         Ok(())
     }
@@ -180,7 +175,7 @@ impl Keys {
     }
 
     /// Revokes a link, and keeps its records for the list of [ended links](super::ended_links).
-    pub(super) async fn end_link(&self, id: &KeyId) -> Result<(), WriteError> {
+    async fn end_link(&self, id: &KeyId) -> Result<(), WriteError> {
         info!(key = %id, "ending a link whose file or folder was moved or deleted");
         self.records.put(id, &Revocation, Durability::Quorum).await?;
         self.known.forget(id);
@@ -195,7 +190,7 @@ impl Keys {
     }
 
     /// The identity of a file or folder, if it exists. A folder that is only a prefix of names gets a marker.
-    pub(super) async fn identify(&self, name: &Name) -> Result<Option<String>, WriteError> {
+    async fn identify(&self, name: &Name) -> Result<Option<String>, WriteError> {
         let found = self.file_at(name, Consistency::Majority).await?;
         if found.is_some() || !name.is_folder() {
             return Ok(found);
@@ -219,7 +214,7 @@ impl Keys {
     }
 
     /// The identity of what is under a name now.
-    pub(super) async fn file_at(&self, name: &Name, least: Consistency) -> Result<Option<String>, ReadError> {
+    async fn file_at(&self, name: &Name, least: Consistency) -> Result<Option<String>, ReadError> {
         match self.names.survivor(name, None, least).await {
             Ok((head, _)) => Ok(Some(identity(&head))),
             Err(ReadError::NotFound(_)) => Ok(None),
@@ -229,6 +224,6 @@ impl Keys {
 }
 
 /// The identity of a version's file, as a link stores it.
-pub(super) fn identity(version: &Version) -> String {
+fn identity(version: &Version) -> String {
     version.file().to_string()
 }

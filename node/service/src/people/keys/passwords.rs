@@ -1,8 +1,4 @@
-//! Hashes and checks passwords, and unlocks the share links that have one.
-//!
-//! The address of such a link does not contain the link's secret, but a second one that is good only for trying passwords.
-//! The right password is answered with the real secret. So no gateway, and no older release, can forget the check, and
-//! guessing takes the address.
+//! Hashes and checks passwords, and names the ways in which a password or its second factor is refused.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +6,13 @@ use std::time::Duration;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use aws_lc_rs::constant_time;
 use kepler_records::attempts::{Attempts, Budget};
-use kepler_records::second_factor::password_mark;
-use kepler_types::access::{KeyId, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, PasswordHash};
+use kepler_records::second_factor::{CodeRefusal, password_mark};
+use kepler_types::access::{MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, PasswordHash};
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tracing::info;
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::secret::Purpose;
-use super::{Keys, SecondFactorError, is_same};
 use crate::{ReadError, WriteError, random};
 
 /// The most checks that wait for their hash.
@@ -86,30 +79,20 @@ impl Default for Passwords {
     }
 }
 
-impl Keys {
-    /// Whether `secret` is the one in the address of a link with a password.
-    pub async fn needs_password(&self, id: &KeyId, secret: &str) -> Result<bool, ReadError> {
-        Ok(self.password_hash(id, secret).await?.is_some())
-    }
-
-    /// The real secret of a link, given the one in its address and its password.
-    pub async fn unlock(&self, id: &KeyId, secret: &str, password: &str) -> Result<String, PasswordError> {
-        let stored = self.password_hash(id, secret).await?.ok_or(PasswordError::UnknownLink)?;
-        let budgets = [Budget::Key(id.clone())];
-        if !self.passwords.check(&budgets, self.store.now(), password, async { Ok(Some(stored)) }).await? {
-            info!(key = %id, "refused a wrong password for a link");
-            return Err(PasswordError::Wrong);
-        }
-        self.secret(id).await?.ok_or(PasswordError::UnknownLink)
-    }
-
-    async fn password_hash(&self, id: &KeyId, secret: &str) -> Result<Option<PasswordHash>, ReadError> {
-        let master = self.master_secret().await?;
-        if !master.is_some_and(|master| is_same(&master.derive(Purpose::Locked, id), secret)) {
-            return Ok(None);
-        }
-        Ok(self.key(id).await?.and_then(|key| key.password))
-    }
+#[derive(Debug, thiserror::Error)]
+pub enum SecondFactorError {
+    #[error("this account also needs the code from its authenticator app, or a recovery code")]
+    CodeRequired,
+    #[error(transparent)]
+    Refused(CodeRefusal),
+    #[error("a recovery code works only while both machines run: use the code from your authenticator app")]
+    RecoveryNeedsMajority,
+    #[error("the second factor of this account is lost: ask an admin for a welcome link")]
+    Lost,
+    #[error("the second factor is already on: turn it off first")]
+    AlreadyOn,
+    #[error("the secret must be 32 characters of Base32")]
+    MalformedSeed,
 }
 
 impl Passwords {

@@ -6,7 +6,9 @@ use kepler_records::keys::KeyAlias;
 use kepler_types::access::{CallerId, Key, KeyId, Owner, Right, User};
 use kepler_types::key_records::{RestoredSecret, Revocation, SignIn};
 
-use super::{FRESH, Keys, Maker, delete_key};
+use super::issuer::Maker;
+use super::key_records::delete_key;
+use super::{FRESH, Keys};
 use crate::{WriteError, random};
 
 const CONCURRENT_REVOCATIONS: usize = 16;

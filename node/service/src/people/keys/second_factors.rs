@@ -18,25 +18,10 @@ use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
+use super::Keys;
+use super::passwords::{PasswordError, SecondFactorError};
 use super::users::unknown;
-use super::{Keys, PasswordError};
 use crate::{AdminError, ReadError, WriteError, random};
-
-#[derive(Debug, thiserror::Error)]
-pub enum SecondFactorError {
-    #[error("this account also needs the code from its authenticator app, or a recovery code")]
-    CodeRequired,
-    #[error(transparent)]
-    Refused(CodeRefusal),
-    #[error("a recovery code works only while both machines run: use the code from your authenticator app")]
-    RecoveryNeedsMajority,
-    #[error("the second factor of this account is lost: ask an admin for a welcome link")]
-    Lost,
-    #[error("the second factor is already on: turn it off first")]
-    AlreadyOn,
-    #[error("the secret must be 32 characters of Base32")]
-    MalformedSeed,
-}
 
 /// The outcomes that a node without a majority cannot store. Each user has one entry, which continues a stored version.
 #[derive(Default)]

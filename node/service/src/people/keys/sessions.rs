@@ -1,5 +1,7 @@
 //! Signs a user's device in with a password, and changes that password.
 
+mod setup_keys;
+
 use std::net::IpAddr;
 
 use futures::FutureExt as _;
@@ -12,12 +14,13 @@ use kepler_types::access::{
     CallerId, KeyId, MAX_NAME_CHARS, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, Owner, PasswordHash, User,
     UserName,
 };
-use kepler_types::key_records::Revocation;
 use tracing::{info, warn};
 
-use super::secret::Purpose;
-use super::{Keys, Maker, PasswordError};
-use crate::{ReadError, WriteError};
+use super::Keys;
+use super::crypto::Purpose;
+use super::issuer::Maker;
+use super::passwords::PasswordError;
+use crate::WriteError;
 
 impl Keys {
     /// Checks a password, or sets it by a welcome code. Either needs `otp` if the user has a second factor.
@@ -83,57 +86,6 @@ impl Keys {
         self.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;
         info!(user = %name, "changed a password");
         Ok(())
-    }
-
-    /// Makes room for another key of a user. The device that has been unused longest gives way, so that signing in always works.
-    pub(super) async fn make_room(&self, owner: &Owner) -> Result<(), WriteError> {
-        let mut alike = Vec::new();
-        for key in self.keys_of(&owner.id).await? {
-            if key.is_device() == owner.is_device
-                && self.records.get_local::<Revocation>(&key.id).await?.is_none()
-            {
-                alike.push((self.last_used(&key.id).await?.unwrap_or(key.created_at), key.id));
-            }
-        }
-        if !owner.is_device {
-            let most = self.limits.keys_of_a_user;
-            let full =
-                || WriteError::Denied(format!("{} has {most} keys and links: revoke some", owner.name));
-            return (alike.len() < most).then_some(()).ok_or_else(full);
-        }
-        alike.sort();
-        for (_, id) in alike.iter().rev().skip(self.limits.devices_of_a_user - 1) {
-            self.revoke_key(id, None).await?;
-        }
-        Ok(())
-    }
-
-    /// The user whose device is `device`, if this is their password.
-    pub(super) async fn verify_on_device(
-        &self,
-        device: &KeyId,
-        name: &UserName,
-        password: &str,
-    ) -> Result<User, PasswordError> {
-        self.verify(self.user(name), password, &[Budget::Key(device.clone())])
-            .await?
-            .ok_or(PasswordError::Wrong)
-    }
-
-    /// The user that `lookup` finds, if this is their password.
-    async fn verify(
-        &self,
-        lookup: impl Future<Output = Result<Option<User>, ReadError>>,
-        password: &str,
-        budgets: &[Budget],
-    ) -> Result<Option<User>, PasswordError> {
-        let mut user = None;
-        let stored = async {
-            user = lookup.await?;
-            Ok(user.as_ref().and_then(|user| user.password).map(password_mark::remove))
-        };
-        let matches = self.passwords.check(budgets, self.store.now(), password, stored).await?;
-        Ok(user.filter(|_| matches))
     }
 
     async fn spend_welcome(

@@ -14,8 +14,10 @@ use kepler_types::key_records::SignIn;
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use super::secret::Purpose;
-use super::{Keys, MAX_CREATORS, Maker};
+use super::Keys;
+use super::crypto::Purpose;
+use super::issuer::Maker;
+use super::key_records::MAX_CREATORS;
 use crate::{ReadError, WriteError};
 
 const LIFETIME: Duration = Duration::from_secs(600);
@@ -115,11 +117,6 @@ impl Keys {
         Ok(format!("{id}.{}", master.of(&id)))
     }
 
-    pub(super) async fn is_valid_issuer(&self, issuer: &CallerId) -> Result<bool, ReadError> {
-        let Some(id) = issuer.key() else { return Ok(true) };
-        Ok(self.key(id).await?.is_some())
-    }
-
     /// Cancels an unused code whose key `may_cancel` accepts.
     pub(crate) async fn cancel_sign_in(
         &self,
@@ -153,5 +150,18 @@ impl Keys {
             }
         }
         result
+    }
+
+    /// Spends such a code, and returns its key's token.
+    async fn redeem_temporary_code(&self, code: &str) -> Result<Option<String>, ReadError> {
+        let Some((token, issuer)) = self.take_temporary_code(code) else { return Ok(None) };
+        // A temporary issuer leaves no record of its end, and there is no majority to ask.
+        if let Some(id) = issuer.key()
+            && self.temporary_key(id).is_none()
+            && self.records.get_local::<Key>(id).await?.is_none()
+        {
+            return Ok(None);
+        }
+        Ok(self.is_valid_issuer(&issuer).await?.then_some(token))
     }
 }

@@ -11,12 +11,12 @@ use kepler_types::key_records::WelcomeIssuer;
 use kepler_types::record::Record;
 use tracing::info;
 
-use super::Keys;
+use crate::people::keys::Keys;
 use crate::{ReadError, WriteError};
 
 impl Keys {
     /// Revokes the setup keys that an admin's sign-in has superseded.
-    pub(super) async fn end_setup_keys(&self) -> Result<(), WriteError> {
+    pub(in crate::people::keys) async fn end_setup_keys(&self) -> Result<(), WriteError> {
         if !self.local_values::<Key>().await?.iter().any(is_setup_key) {
             return Ok(());
         }

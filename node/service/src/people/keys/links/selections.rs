@@ -12,8 +12,9 @@ use kepler_types::level;
 use kepler_types::name::Name;
 use tracing::warn;
 
-use super::links::identity;
-use super::{Keys, Maker};
+use super::identity;
+use crate::people::keys::Keys;
+use crate::people::keys::issuer::Maker;
 use crate::{MissingResource, ReadError, WriteError};
 
 /// Names that are looked up at a time.
@@ -47,7 +48,10 @@ impl Keys {
     }
 
     /// The selection of a stored key, if it has one.
-    pub(super) async fn selection(&self, key: &Key) -> Result<Option<LinkSelection>, ReadError> {
+    pub(in crate::people::keys) async fn selection(
+        &self,
+        key: &Key,
+    ) -> Result<Option<LinkSelection>, ReadError> {
         if !LinkSelection::applies_to(key) {
             return Ok(None);
         }
@@ -55,7 +59,7 @@ impl Keys {
     }
 
     /// Gives a stored link the grants for what is left of its selection. Other keys stay as they are.
-    pub(super) async fn with_selection(&self, key: Key) -> Result<Key, ReadError> {
+    pub(in crate::people::keys) async fn with_selection(&self, key: Key) -> Result<Key, ReadError> {
         let Some(selection) = self.selection(&key).await? else { return Ok(key) };
         let mut left = self.remaining(&selection).await?;
         if left != selection {

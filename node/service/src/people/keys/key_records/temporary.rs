@@ -7,11 +7,13 @@ use kepler_base::clock::wall_clock;
 use kepler_records::keys::temporary::{TemporaryCode, TemporaryKey};
 use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SealedSecret;
-use kepler_types::record::{self, Singleton};
+use kepler_types::record;
+use kepler_types::record::Singleton;
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use super::{Keys, is_same};
+use crate::people::keys::Keys;
+use crate::people::keys::crypto::is_same;
 use crate::{ReadError, WriteError, random};
 
 /// Why a temporary key is refused a change.
@@ -24,12 +26,15 @@ impl Keys {
         self.temporary_key(id)?.key.expires
     }
 
-    pub(super) fn temporary_key(&self, id: &KeyId) -> Option<TemporaryKey> {
+    pub(in crate::people::keys) fn temporary_key(&self, id: &KeyId) -> Option<TemporaryKey> {
         self.temporary.lock().get(id, self.store.now()).cloned()
     }
 
     /// The same, unless a reset has reached this node since the key was made.
-    pub(super) async fn current_temporary_key(&self, id: &KeyId) -> Result<Option<TemporaryKey>, ReadError> {
+    pub(in crate::people::keys) async fn current_temporary_key(
+        &self,
+        id: &KeyId,
+    ) -> Result<Option<TemporaryKey>, ReadError> {
         if self.temporary_key(id).is_none() {
             return Ok(None);
         }
@@ -49,7 +54,11 @@ impl Keys {
     }
 
     /// Keeps a key in memory, and returns its token.
-    pub(super) fn add_temporary(&self, key: Key, code: Option<TemporaryCode>) -> Result<String, WriteError> {
+    pub(in crate::people::keys) fn add_temporary(
+        &self,
+        key: Key,
+        code: Option<TemporaryCode>,
+    ) -> Result<String, WriteError> {
         let secret = hex::encode(random::bytes::<32>()?);
         let token = format!("{}.{secret}", key.id);
         info!(key = %key.id, by = %key.made_by, "made a temporary read-only key, since the other member is off");
@@ -58,7 +67,7 @@ impl Keys {
     }
 
     /// Issues a one-time code for a temporary key.
-    pub(super) fn create_temporary_code(
+    pub(in crate::people::keys) fn create_temporary_code(
         &self,
         key: Key,
         expires: UnixMillis,
@@ -70,20 +79,7 @@ impl Keys {
         Ok(api::CreatedSignIn { id, code, expires })
     }
 
-    /// Spends such a code, and returns its key's token.
-    pub(super) async fn redeem_temporary_code(&self, code: &str) -> Result<Option<String>, ReadError> {
-        let Some((token, issuer)) = self.take_temporary_code(code) else { return Ok(None) };
-        // A temporary issuer leaves no record of its end, and there is no majority to ask.
-        if let Some(id) = issuer.key()
-            && self.temporary_key(id).is_none()
-            && self.records.get_local::<Key>(id).await?.is_none()
-        {
-            return Ok(None);
-        }
-        Ok(self.is_valid_issuer(&issuer).await?.then_some(token))
-    }
-
-    fn take_temporary_code(&self, code: &str) -> Option<(String, CallerId)> {
+    pub(in crate::people::keys) fn take_temporary_code(&self, code: &str) -> Option<(String, CallerId)> {
         let code = code.trim();
         let id: KeyId = code.split_once('.')?.0.parse().ok()?;
         let mut keys = self.temporary.lock();
@@ -93,7 +89,7 @@ impl Keys {
         Some((format!("{id}.{}", held.secret), spent.issuer))
     }
 
-    pub(super) fn end_temporary(&self, id: &KeyId) {
+    pub(in crate::people::keys) fn end_temporary(&self, id: &KeyId) {
         self.temporary.lock().remove(id);
         self.known.forget_all();
     }

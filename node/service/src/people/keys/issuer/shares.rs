@@ -1,4 +1,5 @@
-//! Shows a share link again, and changes its expiry. Its secret follows from its id, so its address never changes.
+//! Creates a link to a selection, shows a link again, and changes its expiry. A link's secret follows from its id, so its address
+//! never changes.
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
@@ -6,7 +7,8 @@ use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use tracing::info;
 
-use super::{Keys, Maker, expiry};
+use super::{Maker, expiry};
+use crate::people::keys::Keys;
 use crate::{MissingResource, WriteError};
 
 impl Keys {

@@ -9,7 +9,7 @@ use kepler_records::keys::LoginSecrets;
 use kepler_types::level;
 use kepler_types::record::Singleton;
 
-use super::Keys;
+use crate::people::keys::Keys;
 use crate::{ReadError, WriteError, random};
 
 impl Keys {

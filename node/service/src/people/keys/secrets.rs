@@ -1,7 +1,10 @@
 //! Reads, creates and replaces the master secret, and encrypts stored secrets with it.
 
+mod login_certificates;
+
 use std::sync::Arc;
 
+use kepler_base::config::ClusterKey;
 use kepler_records::keys::MasterSecrets;
 use kepler_records::keys::temporary::TemporaryKeys;
 use kepler_types::key_records::SealedSecret;
@@ -9,7 +12,7 @@ use kepler_types::record::Singleton;
 use tracing::info;
 
 use super::Keys;
-use super::secret::{self, Secret, open_masters, seal_masters};
+use super::crypto::{self, Secret, open_masters, seal_masters};
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// What health says while the master secret is not encrypted with the first cluster key.
@@ -34,14 +37,14 @@ impl Keys {
 
     /// Encrypts a secret for a record. It uses the master secret, so a new cluster key changes nothing.
     pub(crate) async fn seal(&self, plain: &[u8]) -> Result<Vec<u8>, WriteError> {
-        secret::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
+        crypto::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
     }
 
     pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
         let opened = self.masters().await?.and_then(|masters| {
             std::iter::once(&masters.current)
                 .chain(&masters.earlier)
-                .find_map(|key| secret::open(key, sealed))
+                .find_map(|key| crypto::open(key, sealed))
         });
         opened.ok_or_else(|| {
             ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
@@ -92,7 +95,7 @@ impl Keys {
     pub(crate) async fn begin_reset(&self, generation: u64, in_use: &[Vec<u8>]) -> Result<(), AdminError> {
         self.create_master_secret().await?;
         let drawn = random::bytes()?;
-        let is_needed = |key: &[u8; 32]| in_use.iter().any(|sealed| secret::open(key, sealed).is_some());
+        let is_needed = |key: &[u8; 32]| in_use.iter().any(|sealed| crypto::open(key, sealed).is_some());
         self.change_masters(generation, |masters| masters.replaced_by(drawn, is_needed)).await
     }
 
@@ -156,5 +159,10 @@ impl Keys {
 
     fn sealed(&self, masters: &MasterSecrets) -> Result<SealedSecret, WriteError> {
         seal_masters(masters, &self.known.cluster_keys()).map_err(WriteError::Store)
+    }
+
+    /// Sets the cluster keys. The first encrypts the master secret, and any may decrypt it.
+    pub fn set_cluster_keys(&self, keys: Vec<ClusterKey>) {
+        self.known.set_cluster_keys(keys);
     }
 }

@@ -4,38 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::BoxFuture;
 use kepler_api::{ChosenId, ChosenSecret, CreatedKey, NewCredentials, NewKey};
 use kepler_records::keys::KeyAlias;
 use kepler_types::access::{CallerId, Grant, Key, KeyId, MAX_NAME_CHARS};
 
-use super::known::ChosenKey;
-use super::{Keys, Maker};
+use super::Maker;
+use crate::people::keys::Keys;
 use crate::{AdminError, ReadError, WriteError};
 
 impl Keys {
-    /// The key behind a chosen access key, also if it has ended.
-    pub fn chosen_key<'a>(
-        &'a self,
-        name: &'a ChosenId,
-    ) -> BoxFuture<'a, Result<Option<ChosenKey>, ReadError>> {
-        Box::pin(async {
-            let now = self.store.now();
-            if let Some(known) = self.known.chosen(name, now) {
-                return Ok(Some(known));
-            }
-            let Some(alias) = self.records.get_local_first::<KeyAlias>(name).await? else { return Ok(None) };
-            let chosen = self.open_alias(alias.value).await?;
-            self.known.learn_chosen(name, chosen.clone(), now);
-            Ok(Some(chosen))
-        })
-    }
-
-    pub(crate) async fn open_alias(&self, alias: KeyAlias) -> Result<ChosenKey, ReadError> {
-        let secret = String::from_utf8_lossy(&self.unseal(&alias.sealed_secret).await?).into_owned();
-        Ok(ChosenKey { id: alias.key, secret })
-    }
-
     /// Creates a key. It can take over the access key of one that has ended.
     pub(crate) async fn create_chosen(
         &self,

@@ -11,7 +11,8 @@ use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 
-use super::{Keys, delete_key, listed_since};
+use crate::people::keys::Keys;
+use crate::people::keys::key_records::{delete_key, listed_since};
 use crate::{ReadError, WriteError};
 
 /// A link that has ended.
@@ -47,7 +48,7 @@ impl Keys {
     }
 
     /// Returns whether a key is an ended link. If so, it is revoked and stays listed.
-    pub(super) async fn keep_as_ended(&self, key: &Key) -> Result<bool, WriteError> {
+    pub(in crate::people::keys) async fn keep_as_ended(&self, key: &Key) -> Result<bool, WriteError> {
         let is_ended = key.id.kind() == KeyKind::Link && self.as_ended(key.clone()).await?.is_some();
         if is_ended && !self.is_revoked(&key.id).await? {
             self.end_link(&key.id).await?;
@@ -78,7 +79,7 @@ impl Keys {
     }
 
     /// Deletes the links that ended long ago, and the oldest of a maker that has too many.
-    pub(super) async fn sweep_ended_links(&self) -> Result<(), WriteError> {
+    pub(in crate::people::keys) async fn sweep_ended_links(&self) -> Result<(), WriteError> {
         let mut ended = Vec::new();
         for stored in self.records.scan_prefix::<Key>(KeyKind::Link.prefix()).await?.records {
             if let Some(revocation) = self.records.get_local::<Revocation>(&stored.key).await? {

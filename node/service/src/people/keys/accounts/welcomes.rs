@@ -3,18 +3,29 @@
 //! A code sets a user's password, so it is valid only while the key that issued it could issue another. Earlier releases record
 //! no issuer. Such a code ends with any event that may have concerned its issuer.
 
+use std::time::Duration;
+
+use kepler_api as api;
 use kepler_base::clock::wall_clock;
-use kepler_types::access::{KeyId, KeyKind, User, UserName};
+use kepler_types::access::{CallerId, KeyId, KeyKind, User, UserName};
 use kepler_types::key_records::{Revocation, WelcomeIssuer};
+use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use super::Keys;
-use super::users::WELCOME_FOR;
-use crate::{ReadError, WriteError};
+use crate::people::keys::Keys;
+use crate::people::keys::crypto::Purpose;
+use crate::{ReadError, WriteError, random};
+
+/// How long a welcome code is valid.
+const WELCOME_FOR: Duration = Duration::from_secs(7 * 86_400);
 
 impl Keys {
     /// Whether the code with this id can set the user's password now.
-    pub(super) async fn is_welcome(&self, name: &UserName, code: &KeyId) -> Result<bool, ReadError> {
+    pub(in crate::people::keys) async fn is_welcome(
+        &self,
+        name: &UserName,
+        code: &KeyId,
+    ) -> Result<bool, ReadError> {
         let Some(user) = self.user(name).await?.filter(|user| user.awaits(code, wall_clock())) else {
             return Ok(false);
         };
@@ -50,5 +61,18 @@ impl Keys {
         // Removing a user revokes their keys too.
         let revocations = self.records.scan_prefix::<Revocation>(KeyKind::Key.prefix()).await?.records;
         Ok(revocations.iter().all(|revocation| revocation.written_at.0 < issued_millis))
+    }
+
+    /// The id, the text and the expiry of a new welcome code.
+    pub(super) async fn welcome_code(
+        &self,
+        purpose: Purpose,
+        by: CallerId,
+    ) -> Result<(KeyId, String, UnixMillis), WriteError> {
+        let id = KeyId::new(KeyKind::Key, random::bytes()?);
+        let code = self.create_master_secret().await?.code(purpose, &id);
+        // Before the user has the code, since a code without this record counts as that of an earlier release.
+        self.records.put(&id, &WelcomeIssuer(by), api::Durability::Quorum).await?;
+        Ok((id, code, UnixMillis(wall_clock().0 + WELCOME_FOR.as_millis() as u64)))
     }
 }

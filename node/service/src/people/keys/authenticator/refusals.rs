@@ -2,7 +2,7 @@
 
 use kepler_types::access::{Caller, CallerId, Grant, KeyKind, Right};
 
-use super::Keys;
+use crate::people::keys::Keys;
 
 /// The most folders that are named for one permission.
 const MAX_NAMED: usize = 5;

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use kepler_api::FolderRole;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_records::sharing::person::{Person, folders_of, rights_on};
@@ -17,7 +16,7 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
 
-use super::Keys;
+use crate::people::keys::Keys;
 use crate::{ReadError, WriteError};
 
 /// The names of a folder from which its age is estimated.
@@ -108,34 +107,8 @@ impl Keys {
         result
     }
 
-    /// Gives a user a role in a folder. A new home replaces their old one.
-    pub(crate) async fn set_role(
-        &self,
-        person: &Person,
-        name: &Name,
-        role: FolderRole,
-    ) -> Result<(), WriteError> {
-        let user = &person.stored;
-        // The last change may have failed to revoke them, and this one could revive them.
-        self.try_revoke_useless(user).boxed().await?;
-        self.edit_member(&user.id, name, move |member| member.set_role(role)).boxed().await?;
-        for (folder, member) in person.folders() {
-            let is_new_home = folder.exists() && folder.name() == name;
-            if role == FolderRole::Home && member.is_home && !is_new_home {
-                let id = user.id.clone();
-                let move_out = move |folder: &mut SharedFolder| {
-                    folder.members.entry(id.clone()).and_modify(|member| member.is_home = false);
-                };
-                self.update_folder(folder, move_out).await?;
-            }
-        }
-        info!(user = %user.name, folder = %name, ?role, "changed the access to a folder");
-        self.revoke_useless(user).boxed().await;
-        Ok(())
-    }
-
     /// Makes a new user a member of their folders, and returns the record to store for them.
-    pub(super) async fn join_folders(&self, user: User) -> Result<User, WriteError> {
+    pub(in crate::people::keys) async fn join_folders(&self, user: User) -> Result<User, WriteError> {
         if !self.binds_folders().await? {
             return Ok(user);
         }
@@ -146,7 +119,7 @@ impl Keys {
     }
 
     /// Changes a user's memberships to match `grants`, and returns those grants that belong in the user's own record.
-    pub(super) async fn set_grants(
+    pub(in crate::people::keys) async fn set_grants(
         &self,
         before: &Person,
         mut grants: Vec<Grant>,
@@ -170,7 +143,7 @@ impl Keys {
     }
 
     /// Takes a removed user out of all folders.
-    pub(super) async fn leave_folders(&self, user: &KeyId) -> Result<(), WriteError> {
+    pub(in crate::people::keys) async fn leave_folders(&self, user: &KeyId) -> Result<(), WriteError> {
         for folder in self.shared_folders(|folder| folder.members.contains_key(user)).await? {
             let user = user.clone();
             self.update_folder(&folder, move |folder| drop(folder.members.remove(&user))).await?;
@@ -227,7 +200,7 @@ impl Keys {
         Ok(())
     }
 
-    async fn edit_member(
+    pub(in crate::people::keys) async fn edit_member(
         &self,
         user: &KeyId,
         name: &Name,

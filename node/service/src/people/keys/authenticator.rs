@@ -1,0 +1,143 @@
+//! Decides whether a request's key is accepted, and what it may do.
+//!
+//! 1. The gateway compares the presented secret with [`Authenticator::secret`], or checks an S3 signature with it.
+//! 2. It then asks for [`Authenticator::caller`], which caches the answer of [`Authenticator::key`].
+//! 3. `GuardedServices` checks each operation against that caller's grants.
+
+mod link_passwords;
+mod refusals;
+
+use futures::future::BoxFuture;
+use kepler_api::ChosenId;
+use kepler_records::keys::KeyAlias;
+use kepler_records::keys::temporary::read_only;
+use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Owner, Right};
+use kepler_types::key_records::RestoredSecret;
+
+use super::Keys;
+use super::known::ChosenKey;
+use crate::ReadError;
+
+impl Keys {
+    /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
+    pub fn secret<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<String>, ReadError>> {
+        Box::pin(async move {
+            if let Some(held) = self.current_temporary_key(id).await? {
+                return Ok(Some(held.secret));
+            }
+            let Some(master) = self.master_secret().await? else { return Ok(None) };
+            let now = self.store.now();
+            if let Some(known) = self.known.key_secret(id, now) {
+                return Ok(Some(known));
+            }
+            // A local read, because the caller has proved nothing yet.
+            let secret = match self.records.get_local::<RestoredSecret>(id).await? {
+                Some(restored) => {
+                    String::from_utf8_lossy(&self.unseal(&restored.value.0).await?).into_owned()
+                }
+                None => master.of(id),
+            };
+            self.known.learn_key_secret(id, secret.clone(), now);
+            Ok(Some(secret))
+        })
+    }
+
+    /// The key behind a chosen access key, also if it has ended.
+    pub fn chosen_key<'a>(
+        &'a self,
+        name: &'a ChosenId,
+    ) -> BoxFuture<'a, Result<Option<ChosenKey>, ReadError>> {
+        Box::pin(async {
+            let now = self.store.now();
+            if let Some(known) = self.known.chosen(name, now) {
+                return Ok(Some(known));
+            }
+            let Some(alias) = self.records.get_local_first::<KeyAlias>(name).await? else { return Ok(None) };
+            let chosen = self.open_alias(alias.value).await?;
+            self.known.learn_chosen(name, chosen.clone(), now);
+            Ok(Some(chosen))
+        })
+    }
+
+    pub(crate) async fn open_alias(&self, alias: KeyAlias) -> Result<ChosenKey, ReadError> {
+        let secret = String::from_utf8_lossy(&self.unseal(&alias.sealed_secret).await?).into_owned();
+        Ok(ChosenKey { id: alias.key, secret })
+    }
+
+    /// The permissions of a key; `None` if it is unknown, revoked or expired.
+    pub async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
+        let now = self.store.now();
+        if let Some(known) = self.known.caller(id, now) {
+            return Ok(known);
+        }
+        if id.kind() == KeyKind::Link {
+            self.bind_stored(id).await;
+        }
+        let key = self.key(id).await?;
+        let caller = key.as_ref().map(Key::caller);
+        if let Some(owner) = key.and_then(|key| key.owner) {
+            self.known.learn_owner(id, owner);
+        }
+        self.known.learn(id, caller.clone(), now);
+        Ok(caller)
+    }
+
+    /// The permissions that everybody has.
+    pub fn public(&self) -> BoxFuture<'_, Result<Vec<Grant>, ReadError>> {
+        Box::pin(async move {
+            let now = self.store.now();
+            if let Some(known) = self.known.public(now) {
+                return Ok(known);
+            }
+            let mut grants = Vec::new();
+            for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
+                match self.key(&stored.key).await {
+                    // Its creator's key is undecodable.
+                    Err(ReadError::Undecodable(_)) => {}
+                    key => grants.extend(key?.into_iter().flat_map(|key| key.grants)),
+                }
+            }
+            self.known.learn_public(grants.clone(), now);
+            Ok(grants)
+        })
+    }
+
+    /// A key, unless it or one of its creators is revoked or expired. A link also ends with its file or folder.
+    /// What a user's device has made ends with the user, not with the device.
+    /// The `grants` of a user's key are those that it has now.
+    pub(crate) fn key<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Key>, ReadError>> {
+        Box::pin(async move {
+            let is_temporary = self.temporary_key(id).is_some();
+            let Some(key) = self.valid_key(id).await? else { return Ok(None) };
+            let key = self.in_force(Box::pin(self.with_selection(key)).await?).await?;
+            if is_temporary {
+                return Ok(key.map(|key| Key { grants: read_only(key.grants), ..key }));
+            }
+            Ok(key)
+        })
+    }
+
+    /// A key with the grants that it has now, unless it has ended with its user, its creator or its target.
+    pub(super) async fn in_force(&self, mut key: Key) -> Result<Option<Key>, ReadError> {
+        if let Some(owner) = &key.owner {
+            let Some(person) = self.person(owner).await? else { return Ok(None) };
+            let Some(grants) = person.grants_of(&key) else { return Ok(None) };
+            key.grants = grants;
+            key.owner = Some(Owner { epoch: person.user.epoch, ..owner.clone() });
+        }
+        let is_useful = key.is_device() || !key.grants.is_empty();
+        Ok((is_useful && self.has_valid_creators(&key).await? && self.has_targets(&key).await?)
+            .then_some(key))
+    }
+
+    /// Whether a caller that had admin permission on the whole store still has it.
+    pub(crate) async fn is_still_admin(&self, caller: &CallerId) -> Result<bool, ReadError> {
+        let Some(id) = caller.key() else { return Ok(true) };
+        Ok(self.key(id).await?.is_some_and(|key| key.caller().may_all(Right::Admin, "")))
+    }
+
+    pub(super) async fn is_valid_issuer(&self, issuer: &CallerId) -> Result<bool, ReadError> {
+        let Some(id) = issuer.key() else { return Ok(true) };
+        Ok(self.key(id).await?.is_some())
+    }
+}
