@@ -163,7 +163,7 @@ impl Node {
         );
         let services = Arc::new(services);
         let Services { keys, cluster, responder, .. } = &*services;
-        keys.set_cluster_keys(config.security.cluster_keys.clone());
+        keys.secrets.set_cluster_keys(config.security.cluster_keys.clone());
         responder.set_api_tokens(&config.security.api_tokens);
         tasks.spawn_awaited("clock", cluster.clone().await_clock());
         let latest = Arc::new(membership::Latest::default());

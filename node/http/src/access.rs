@@ -13,7 +13,7 @@ use kepler_api::endpoint::{
 };
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Anonymous, ApiTokens, ClusterKey};
-use kepler_service::{Keys, READ_ONLY_SIGN_IN, is_same};
+use kepler_service::{Authenticator, READ_ONLY_SIGN_IN, is_same};
 use kepler_types::access::{Caller, CallerId, Grant, KeyId, KeyKind, ROOT, Right};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
@@ -141,18 +141,20 @@ pub async fn identify(
     if resource.is_some_and(Resource::is_public) {
         return Ok(nobody());
     }
-    let keys = &*shared.services.keys;
+    let authenticator = &shared.services.keys.authenticator;
     let presented = classify(head, arrival, &shared.config.access.0.read())?;
     let proved = matches!(presented, PresentedCredentials::Token | PresentedCredentials::Key(..));
     let caller = match presented {
         PresentedCredentials::Token => Caller::root(),
         PresentedCredentials::Open(caller) => caller,
-        PresentedCredentials::Key(id, secret) => by_key(keys, &id, &secret).await?,
-        PresentedCredentials::Ticket(id, subject) => {
-            keys.caller(&id).await?.and_then(|holder| narrowed(holder, &subject)).ok_or_else(expired)?
-        }
+        PresentedCredentials::Key(id, secret) => by_key(authenticator, &id, &secret).await?,
+        PresentedCredentials::Ticket(id, subject) => authenticator
+            .caller(&id)
+            .await?
+            .and_then(|holder| narrowed(holder, &subject))
+            .ok_or_else(expired)?,
         PresentedCredentials::Nothing => {
-            let grants = keys.public().await?;
+            let grants = authenticator.public().await?;
             if grants.is_empty() {
                 return Err(unauthorized("this call needs the header Authorization: Bearer TOKEN"));
             }
@@ -166,13 +168,13 @@ pub async fn identify(
         check_sender(head, resource)?;
     }
     if let Some(id) = caller.id.key()
-        && keys.read_only_until(id).is_some()
+        && shared.services.keys.key_records.read_only_until(id).is_some()
         && !suits_temporary_key(head, resource, id)
     {
         return Err(Failure::forbidden(READ_ONLY_SIGN_IN).because("read-only-sign-in"));
     }
     if resource.map(Resource::audience) == Some(Audience::Cluster) && !caller.knows_cluster {
-        let why = keys.refusal(&caller, "see the cluster");
+        let why = authenticator.refusal(&caller, "see the cluster");
         return Err(if caller.id == CallerId::Anyone { unauthorized(&why) } else { Failure::forbidden(why) });
     }
     Ok(caller)
@@ -191,14 +193,14 @@ pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Resu
 ///
 /// # Errors
 /// 401 if not, or if it was revoked or has ended.
-async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
+async fn by_key(authenticator: &Authenticator, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
     // The key is looked up only after the secret is verified, because the lookup may ask a majority.
-    let proved = keys.secret(id).await?.is_some_and(|known| is_same(&known, secret));
-    if !proved && keys.needs_password(id, secret).await? {
+    let proved = authenticator.secret(id).await?.is_some_and(|known| is_same(&known, secret));
+    if !proved && authenticator.needs_password(id, secret).await? {
         let detail = "this link has a password: exchange both for a token with POST /v1/unlock";
         return Err(invalid(detail).of_kind("password-required"));
     }
-    let caller = if proved { keys.caller(id).await? } else { None };
+    let caller = if proved { authenticator.caller(id).await? } else { None };
     caller.ok_or_else(|| match id.kind() {
         KeyKind::Link => {
             invalid("the link is wrong, was revoked or has expired, or its file was moved or deleted")

@@ -48,7 +48,7 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
         call.services.changes(query, timeout).await?;
     // A public folder may have been closed during the wait.
     if !is_known && shared.config.access.anyone().is_none() {
-        let public = shared.services.keys.public().await?;
+        let public = shared.services.keys.authenticator.public().await?;
         if !call.caller.grants.iter().all(|grant| public.contains(grant)) {
             return Err(FeedError::Revoked.into());
         }

@@ -249,7 +249,7 @@ async fn relay(
             // The stream of a key ends when the key is revoked or expires, or its user's permissions change.
             _ = looked.tick(), if caller.id.key().is_some() => {
                 match caller.id.key() {
-                    Some(key) if shared.services.keys.caller(key).await.is_ok_and(|now| now.as_ref() != Some(&caller)) => return,
+                    Some(key) if shared.services.keys.authenticator.caller(key).await.is_ok_and(|now| now.as_ref() != Some(&caller)) => return,
                     _ => continue,
                 }
             }

@@ -42,14 +42,14 @@ pub(crate) async fn login_certificate(
     call: Call,
     _: IssueLoginCertificate,
 ) -> Result<LoginCertificate, Failure> {
-    Ok(call.shared.services.keys.issue_login_certificate().await?)
+    Ok(call.shared.services.keys.secrets.issue_login_certificate().await?)
 }
 
 pub(crate) async fn login(call: Call, params: GetLogin) -> Result<LoginInfo, Failure> {
     let services = &call.shared.services;
     let key = params.key.as_ref().or(call.caller.id.key());
     let mut info = services.cluster.login_info();
-    info.read_only_until = key.and_then(|id| services.keys.read_only_until(id));
+    info.read_only_until = key.and_then(|id| services.keys.key_records.read_only_until(id));
     Ok(info)
 }
 

@@ -28,7 +28,7 @@ pub(crate) async fn redeem(
     let token = if FirstRun::is_setup_code(&request.code) {
         services.first_run.redeem(&request.code, call.arrival.is_by_local_name).await?
     } else {
-        services.keys.redeem_sign_in(&request.code, call.arrival.is_at_home).await?
+        services.keys.sign_in_codes.redeem_sign_in(&request.code, call.arrival.is_at_home).await?
     };
     Ok(api::Token { token })
 }
@@ -47,7 +47,7 @@ pub(crate) async fn cancel(call: Call, params: CancelSignIn) -> Result<(), Failu
 
 pub(crate) async fn unlock(call: Call, _: UnlockLink, request: api::Unlock) -> Result<api::Token, Failure> {
     let (id, secret) = key(request.token.trim().as_bytes()).ok_or(PasswordError::UnknownLink)?;
-    let secret = call.shared.services.keys.unlock(&id, &secret, &request.password).await?;
+    let secret = call.shared.services.keys.authenticator.unlock(&id, &secret, &request.password).await?;
     Ok(api::Token { token: format!("{id}.{secret}") })
 }
 

@@ -67,7 +67,7 @@ pub async fn open(
     let is_login = |protocol: &&[u8]| protocol.starts_with(LoginCertificate::PROTOCOL_PREFIX.as_bytes());
     let login = handshake.client_hello().alpn().into_iter().flatten().find(is_login).map(<[u8]>::to_vec);
     if let Some(protocol) = login {
-        let Some(certificate) = Box::pin(services.keys.login_certificate(&protocol)).await? else {
+        let Some(certificate) = Box::pin(services.keys.secrets.login_certificate(&protocol)).await? else {
             handshake.io.write_all(UNKNOWN_LOGIN).await?;
             bail!("the client's login is for another cluster");
         };

@@ -54,7 +54,8 @@ pub(crate) async fn create_session(
     otp: Option<String>,
 ) -> Result<api::Token, Failure> {
     let Arrival { client, is_at_home, is_by_local_name, .. } = call.arrival;
-    let token = call.shared.services.keys.sign_in(new, otp, client, is_at_home, is_by_local_name).await?;
+    let token =
+        call.shared.services.keys.sessions.sign_in(new, otp, client, is_at_home, is_by_local_name).await?;
     Ok(api::Token { token })
 }
 

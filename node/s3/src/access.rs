@@ -96,12 +96,12 @@ impl Doorkeeper {
         let Ok(id) = access_key.parse::<KeyId>() else {
             return Ok(self.chosen_key(access_key).await?.secret);
         };
-        self.services.keys.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+        self.services.keys.authenticator.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
     }
 
     async fn chosen_key(&self, access_key: &str) -> S3Result<ChosenKey> {
         let id = access_key.parse().map_err(|_| unknown_key())?;
-        self.services.keys.chosen_key(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+        self.services.keys.authenticator.chosen_key(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
     }
 
     /// The permissions of the key behind verified credentials.
@@ -116,7 +116,7 @@ impl Doorkeeper {
             }
             chosen.id
         };
-        self.services.keys.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+        self.services.keys.authenticator.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
     }
 
     /// The permissions of a request without a signature.
@@ -124,7 +124,7 @@ impl Doorkeeper {
         if let Some(caller) = self.control.anyone() {
             return Ok(caller);
         }
-        let grants = self.services.keys.public().await.map_err(read_error)?;
+        let grants = self.services.keys.authenticator.public().await.map_err(read_error)?;
         Ok(Caller { id: CallerId::Anyone, grants, knows_cluster: false })
     }
 

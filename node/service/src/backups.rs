@@ -46,7 +46,7 @@ pub(crate) use self::registry::{last_runs, problems};
 pub use self::restore::BackupRestoreStream;
 use self::restore::OpenSnapshot;
 use crate::history::{History, HistoryServices, Sweeper};
-use crate::people::keys::Keys;
+use crate::people::keys::KeyLayers;
 use crate::storage::recoder::Recoder;
 use crate::storage::{MemberDisks, Members, Names, Past, Procedures, Reader, Records, Storage, Writer};
 
@@ -56,7 +56,7 @@ pub struct Backups {
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
-    keys: Arc<Keys>,
+    keys: Arc<KeyLayers>,
     history: Arc<History>,
     past: Arc<Past>,
     reader: Arc<Reader>,
@@ -75,7 +75,7 @@ pub struct Backups {
 }
 
 impl Backups {
-    pub(crate) fn new(storage: &Storage, keys: &Arc<Keys>, history: &HistoryServices) -> Self {
+    pub(crate) fn new(storage: &Storage, keys: &Arc<KeyLayers>, history: &HistoryServices) -> Self {
         let Storage { handles, catalog, chunks, names, records, procedures, past, reader, writer, .. } =
             storage.clone();
         Self {

@@ -61,7 +61,7 @@ use self::failed_reads::FailedReads;
 use self::https::Https;
 use self::invitations::Invitations;
 use self::operations::Operations;
-use crate::people::keys::Keys;
+use crate::people::keys::Secrets;
 use crate::people::{PeopleServices, Syncs};
 use crate::storage::recoder::not_followed;
 use crate::storage::{Members, Records, Responder, Storage};
@@ -120,15 +120,15 @@ impl ClusterServices {
     pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
         let keys = &people.keys;
         let cluster = Arc::new(Cluster::new(storage, people));
-        let https = Arc::new(Https::new(storage, keys.clone()));
+        let https = Arc::new(Https::new(storage, keys.secrets.clone()));
         let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
         Self {
-            invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.clone())),
+            invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.authenticator.clone())),
             operations: Operations::new(storage),
-            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone(), address.clone())),
+            alerts: Arc::new(Alerts::new(storage, keys.secrets.clone(), cluster.clone(), address.clone())),
             https,
             address,
-            dynamic_dns: Arc::new(DynamicDns::new(storage, keys.clone())),
+            dynamic_dns: Arc::new(DynamicDns::new(storage, keys.secrets.clone())),
             cluster,
         }
     }
@@ -142,7 +142,7 @@ pub struct Cluster {
     replicator: replicator::Handle,
     members: Arc<Members>,
     responder: Arc<Responder>,
-    keys: Arc<Keys>,
+    secrets: Arc<Secrets>,
     records: Records,
     syncs: Arc<Syncs>,
     /// `FORGET_AFTER_SECS`.
@@ -173,7 +173,7 @@ impl Cluster {
             replicator,
             members,
             responder,
-            keys: people.keys.clone(),
+            secrets: people.keys.secrets.clone(),
             records,
             syncs: people.syncs.clone(),
             forget_after: storage.config.forget_after,
@@ -594,7 +594,7 @@ impl Cluster {
             .iter()
             .filter_map(|(node, condition)| Some((*node, condition.settings_source?)))
             .collect();
-        let keys_at_risk = self.keys.at_risk().await;
+        let keys_at_risk = self.secrets.at_risk().await;
         let mut failed = FailedReads::default();
         let keeps_history = self.handles.store.catalog().keeps_history().await;
         let keeps_history = failed.or_default(keeps_history.map_err(ReadError::from));

@@ -39,7 +39,7 @@ use self::folders::Folders;
 use self::locks::Locks;
 use self::multipart::Multipart;
 use self::quotas::Quotas;
-use crate::people::keys::Keys;
+use crate::people::keys::KeyLayers;
 use crate::storage::inspection::{StorageLayout, find};
 use crate::storage::names::{LiveVersions, Names};
 use crate::storage::{Options, Past, Procedures, Reader, Role, Storage, Writer};
@@ -64,11 +64,11 @@ pub(crate) struct FileServices {
 }
 
 impl FileServices {
-    pub fn new(storage: &Storage, keys: &Arc<Keys>) -> Self {
-        let locks = Arc::new(Locks::new(storage, keys.clone()));
+    pub fn new(storage: &Storage, keys: &KeyLayers) -> Self {
+        let locks = Arc::new(Locks::new(storage, keys.authenticator.clone()));
         Self {
             files: Arc::new(Files::new(storage)),
-            folders: Arc::new(Folders::new(storage, keys.clone(), locks.clone())),
+            folders: Arc::new(Folders::new(storage, keys.shared_folders.clone(), locks.clone())),
             multipart: Arc::new(Multipart::new(storage)),
             locks,
             quotas: Quotas::new(storage),

@@ -121,14 +121,14 @@ impl GuardedServices {
         if self.is_delegated {
             return format!("this link may not {action}");
         }
-        self.services.keys.refusal(&self.caller, action)
+        self.services.keys.authenticator.refusal(&self.caller, action)
     }
 
     /// Fails if the caller's key or token has ended since the request began: a body can take a long time to arrive.
     /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
     async fn check_not_revoked(&self) -> Result<(), RevokedKeyError> {
         let is_revoked = match self.caller.id.key() {
-            Some(id) => match self.services.keys.key(id).await {
+            Some(id) => match self.services.keys.authenticator.key(id).await {
                 // A user can also lose a part of their permissions.
                 Ok(Some(key)) if key.owner.is_some() => {
                     !self.caller.grants.iter().all(|grant| key.grants.contains(grant))
@@ -145,7 +145,7 @@ impl GuardedServices {
         if self.caller.id != CallerId::Anyone || self.caller.knows_cluster {
             return false;
         }
-        let Ok(public) = self.services.keys.public().await else { return false };
+        let Ok(public) = self.services.keys.authenticator.public().await else { return false };
         self.caller.grants.iter().any(|grant| grant.right != Right::Get && !public.contains(grant))
     }
 
@@ -153,7 +153,7 @@ impl GuardedServices {
     /// read: a check beforehand would race with a move and a write.
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
-            Some(id) if !self.services.keys.confirm_read(id, &self.caller, version).await? => {
+            Some(id) if !self.services.keys.links.confirm_read(id, &self.caller, version).await? => {
                 Err(ReadError::NotFound(MissingResource::LinkTarget))
             }
             _ => Ok(()),

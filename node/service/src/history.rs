@@ -41,7 +41,7 @@ use self::snapshots::Snapshots;
 pub use self::sweeper::Sweeper;
 use crate::ReadError;
 use crate::files::FileServices;
-use crate::people::keys::Keys;
+use crate::people::keys::KeyLayers;
 use crate::storage::{Past, Storage};
 
 /// How often a node checks whether a pass of the sweep or a count is due.
@@ -59,10 +59,11 @@ pub(crate) struct HistoryServices {
 }
 
 impl HistoryServices {
-    pub fn new(storage: &Storage, keys: &Arc<Keys>, files: &FileServices) -> Self {
+    pub fn new(storage: &Storage, keys: &KeyLayers, files: &FileServices) -> Self {
         let history = Arc::new(History::new(storage));
         let reader = Arc::new(HistoryReader::new(storage.past.clone(), history.clone(), storage.limits));
-        let restorer = Arc::new(Restorer::new(storage, keys.clone(), history.clone(), reader.clone()));
+        let restorer =
+            Arc::new(Restorer::new(storage, keys.shared_folders.clone(), history.clone(), reader.clone()));
         let object_versions = Arc::new(ObjectVersions::new(storage));
         let sweeper =
             Sweeper::new(storage.clone(), history.clone(), files.multipart.clone(), object_versions.clone());

@@ -66,7 +66,7 @@ impl InitialKeyCreator {
 
     async fn create_once(&self) -> Result<(), WriteError> {
         let InitialKey { access_key, secret_key, buckets } = &self.wanted;
-        if let Some(existing) = self.services.keys.chosen_key(access_key).await? {
+        if let Some(existing) = self.services.keys.authenticator.chosen_key(access_key).await? {
             return self.report_difference(&existing).await;
         }
         self.services.names.requires(KeyAlias::LEVEL).await?;
@@ -77,7 +77,7 @@ impl InitialKeyCreator {
                 Err(error) => return Err(error),
             }
         }
-        self.services.keys.create_initial(access_key, secret_key, self.grants()).await?;
+        self.services.keys.issuer.create_initial(access_key, secret_key, self.grants()).await?;
         info!(%access_key, buckets = buckets.len(), "created the key of S3_ACCESS_KEY");
         Ok(())
     }
@@ -94,7 +94,7 @@ impl InitialKeyCreator {
     async fn report_difference(&self, existing: &ChosenKey) -> Result<(), WriteError> {
         let access_key = &self.wanted.access_key;
         let has_secret = is_same(&existing.secret, self.wanted.secret_key.expose());
-        match self.services.keys.key(&existing.id).await? {
+        match self.services.keys.authenticator.key(&existing.id).await? {
             Some(key) if has_secret && key.grants == self.grants() => {}
             Some(_) => warn!(
                 %access_key,

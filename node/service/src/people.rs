@@ -16,12 +16,12 @@ use std::sync::Arc;
 
 pub(crate) use self::approvals::Approvals;
 pub use self::first_run::FirstRun;
-use self::keys::Keys;
+use self::keys::KeyLayers;
 pub use self::syncs::Syncs;
 use crate::storage::Storage;
 
 pub(crate) struct PeopleServices {
-    pub keys: Arc<Keys>,
+    pub keys: Arc<KeyLayers>,
     pub first_run: Arc<FirstRun>,
     pub approvals: Approvals,
     pub syncs: Arc<Syncs>,
@@ -29,11 +29,11 @@ pub(crate) struct PeopleServices {
 
 impl PeopleServices {
     pub fn new(storage: &Storage) -> Self {
-        let keys = Arc::new(Keys::new(storage));
+        let keys = Arc::new(KeyLayers::new(storage));
         Self {
-            first_run: Arc::new(FirstRun::new(storage, keys.clone())),
-            approvals: Approvals::new(storage, keys.clone()),
-            syncs: Arc::new(Syncs::new(storage, keys.clone())),
+            first_run: Arc::new(FirstRun::new(storage, &keys)),
+            approvals: Approvals::new(storage, keys.key_records.clone()),
+            syncs: Arc::new(Syncs::new(storage, keys.authenticator.clone())),
             keys,
         }
     }

@@ -33,7 +33,7 @@ pub struct Services {
     pub(crate) chains: Arc<storage::chains::Chains>,
     pub(crate) members: Arc<storage::Members>,
     recent: Arc<storage::recent::RecentActivity>,
-    pub keys: Arc<people::keys::Keys>,
+    pub keys: Arc<people::keys::KeyLayers>,
     /// The state of each device's two-way sync.
     pub syncs: Arc<people::Syncs>,
     /// The sign-in of a new cluster's owner.

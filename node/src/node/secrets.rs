@@ -126,7 +126,7 @@ async fn replace(
     // what it sends only if they were given the key before.
     handles.swarm.set_cluster_keys(keys);
     handles.gossip.set_keys(ring).await?;
-    services.keys.set_cluster_keys(security.cluster_keys.clone());
+    services.keys.secrets.set_cluster_keys(security.cluster_keys.clone());
     services.responder.set_api_tokens(&security.api_tokens);
     services.invitations.set_secrets(security);
     gateway.access.set_cluster_keys(security.cluster_keys.clone());

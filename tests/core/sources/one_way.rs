@@ -194,8 +194,14 @@ fn no_subject_of_the_replicator_imports_itself_by_a_detour() {
     assert_subjects_import_one_way("protocol/chunks", "replicator");
 }
 
+#[test]
+fn no_layer_of_the_keys_imports_itself_by_a_detour() {
+    assert_subjects_import_one_way("node/service", "people/keys");
+}
+
 fn assert_subjects_import_one_way(package: &str, folder: &str) {
-    let inside = |module: &Module| module.strip_prefix(&[folder.to_owned()]).map(<[String]>::to_vec);
+    let folder: Module = folder.split('/').map(str::to_owned).collect();
+    let inside = |module: &Module| module.strip_prefix(folder.as_slice()).map(<[String]>::to_vec);
     let all = imports(&modules(package));
     let own =
         all.iter().filter_map(|(from, to)| Some((inside(from)?, to.iter().filter_map(inside).collect())));

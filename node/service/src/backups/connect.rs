@@ -14,7 +14,7 @@ use super::{Backups, failed};
 impl Backups {
     /// The password and the credentials of a backup.
     pub(super) async fn secrets(&self, backup: &Backup) -> Result<BackupSecrets> {
-        let json = self.keys.unseal(&backup.sealed).await.map_err(failed)?;
+        let json = self.keys.secrets.unseal(&backup.sealed).await.map_err(failed)?;
         serde_json::from_slice(&json).map_err(failed)
     }
 

@@ -35,7 +35,7 @@ impl Backups {
         let every = options::period(every_secs);
         self.validate(&name, &target, every, &options).await?;
         let target = target.to_string();
-        let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
+        let sealed = self.keys.secrets.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
         let id = u64::from_le_bytes(random::bytes()?);
         let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock(), options };
         self.records.put(&name, &backup, Durability::Quorum).await?;

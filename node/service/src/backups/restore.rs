@@ -114,10 +114,12 @@ impl RestoreRun {
         let mut returned = Box::pin(backups.begin_returning()).await.map_err(failed)?;
         let mut deleted = Vec::new();
         if reading.snapshot.own && self.request.to.is_none() {
-            deleted = Box::pin(backups.keys.deleted_since(reading.snapshot.time)).await.map_err(failed)?;
+            deleted = Box::pin(backups.keys.shared_folders.deleted_since(reading.snapshot.time))
+                .await
+                .map_err(failed)?;
         }
         Box::pin(self.restore_files(&mut reading, &settings, &mut returned)).await?;
-        Box::pin(backups.keys.revive(deleted)).await.map_err(failed)?;
+        Box::pin(backups.keys.shared_folders.revive(deleted)).await.map_err(failed)?;
         self.report.total.settings +=
             Box::pin(backups.import_after_files(&settings)).await.map_err(failed)?;
         Box::pin(backups.renew_references(&returned)).await.map_err(failed)?;
@@ -177,7 +179,7 @@ impl RestoreRun {
             bytes => settings = minicbor::decode(&bytes?).map_err(failed)?,
         }
         self.backups.past.sync_with_majority().await.map_err(failed)?;
-        if self.backups.keys.generation().await.map_err(failed)? > 0 {
+        if self.backups.keys.secrets.generation().await.map_err(failed)? > 0 {
             settings = settings.without_credentials();
             self.report.warn("this cluster's keys were reset, so no keys or passwords are restored").await;
         }

@@ -108,12 +108,12 @@ impl Backups {
         let mut keys = Vec::new();
         let mut secrets = BTreeMap::new();
         for (id, mut key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
-            if let Some(current) = self.keys.key(&id).await? {
+            if let Some(current) = self.keys.authenticator.key(&id).await? {
                 // An app key follows its folders, whose former names a restore does not bring back.
                 if !key.grants.is_empty() {
                     key.grants = current.grants;
                 }
-                secrets.extend(self.keys.secret(&id).await?.map(|secret| (id, secret)));
+                secrets.extend(self.keys.authenticator.secret(&id).await?.map(|secret| (id, secret)));
                 keys.push(key);
             }
         }
@@ -123,17 +123,17 @@ impl Backups {
             .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)))
             .collect();
         let has_default = !policies.contains_key(Folder::ROOT.as_str());
-        let folders = self.keys.shared_folders(|_| true).await?;
+        let folders = self.keys.shared_folders.shared_folders(|_| true).await?;
         let users = self.all::<User>().await?.filter(|(_, user)| !user.is_removed);
         let mut users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
         let second_factors = Box::pin(self.export_second_factors(&mut users)).await?;
         let mut chosen_keys = BTreeMap::new();
         for (name, alias) in self.all::<KeyAlias>().await? {
-            chosen_keys.insert(name.to_string(), self.keys.open_alias(alias).await?);
+            chosen_keys.insert(name.to_string(), self.keys.authenticator.open_alias(alias).await?);
         }
         Ok(to_cbor(&Settings {
             chosen_keys: Some(chosen_keys),
-            login_secrets: Some(Box::pin(self.keys.login_secrets()).await?),
+            login_secrets: Some(Box::pin(self.keys.secrets.login_secrets()).await?),
             secrets,
             keys,
             quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
@@ -197,15 +197,15 @@ impl Backups {
                 continue;
             }
             if let Some(secret) = settings.secrets.get(&key.id) {
-                self.keys.restore_secret(&key.id, secret).await?;
+                self.keys.issuer.restore_secret(&key.id, secret).await?;
             }
             written += self.put_missing([(key.id.clone(), key.clone())]).await?;
         }
         for (name, ChosenKey { id, secret }) in settings.chosen_keys.iter().flatten() {
-            Box::pin(self.keys.set_alias(&name.parse()?, id, secret, None)).await?;
+            Box::pin(self.keys.issuer.set_alias(&name.parse()?, id, secret, None)).await?;
         }
         if let Some(secrets) = &settings.login_secrets {
-            Box::pin(self.keys.restore_login_secrets(secrets)).await?;
+            Box::pin(self.keys.secrets.restore_login_secrets(secrets)).await?;
         }
         Ok(written)
     }
@@ -213,15 +213,15 @@ impl Backups {
     /// Binds the restored users to their folders, and makes owners of those who were and still write there.
     async fn import_owners(&self, settings: &Settings) -> Result<()> {
         let Some(folders) = &settings.folders else { return Ok(()) };
-        self.keys.bind_users(|_| true).await?;
-        for person in self.keys.people().await? {
+        self.keys.shared_folders.bind_users(|_| true).await?;
+        for person in self.keys.shared_folders.people().await? {
             let before = Person::new(person.stored.clone(), folders);
             for (folder, member) in person.folders() {
                 let was_owner = before
                     .folders()
                     .any(|(old, was)| was.is_owner && old.exists() && old.name() == folder.name());
                 if was_owner && folder.exists() && !member.is_owner && member.rights.contains(&Right::Write) {
-                    self.keys.set_role(&person, folder.name(), FolderRole::Owner).await?;
+                    self.keys.accounts.set_role(&person, folder.name(), FolderRole::Owner).await?;
                 }
             }
         }
@@ -243,10 +243,10 @@ impl Backups {
         let mut steps = Vec::new();
         for (name, saved) in settings.chosen_keys.iter().flatten() {
             let name: ChosenId = name.parse()?;
-            let Some(current) = self.keys.chosen_key(&name).await? else { continue };
+            let Some(current) = self.keys.authenticator.chosen_key(&name).await? else { continue };
             let was_accepted =
                 is_same(&current.secret, &saved.secret) && settings.keys.iter().any(|key| key.id == saved.id);
-            if !was_accepted && self.keys.key(&current.id).await?.is_some() {
+            if !was_accepted && self.keys.authenticator.key(&current.id).await?.is_some() {
                 steps.push(format!(
                     "the access key {name} was revoked or had another secret: if its secret here is an old one, run \
                      `kepler key revoke {name}`"
@@ -263,7 +263,7 @@ impl Backups {
     /// Whether this cluster has revoked the key, or lacks its user.
     async fn is_withdrawn(&self, key: &Key) -> Result<bool> {
         if let Some(owner) = &key.owner
-            && self.keys.owner(owner).await?.is_none()
+            && self.keys.users.owner(owner).await?.is_none()
         {
             return Ok(true);
         }

@@ -17,7 +17,7 @@ use tracing::info;
 
 use crate::cluster::Cluster;
 use crate::cluster::address::{ClusterAddress, with_address};
-use crate::people::keys::Keys;
+use crate::people::keys::Secrets;
 use crate::storage::{Names, Records, Responder, Storage};
 use crate::{AdminError, ReadError, random};
 
@@ -29,7 +29,7 @@ pub struct Alerts {
     handles: Handles,
     names: Arc<Names>,
     records: Records,
-    keys: Arc<Keys>,
+    secrets: Arc<Secrets>,
     cluster: Arc<Cluster>,
     address: Arc<ClusterAddress>,
     responder: Arc<Responder>,
@@ -38,12 +38,12 @@ pub struct Alerts {
 impl Alerts {
     pub(super) fn new(
         storage: &Storage,
-        keys: Arc<Keys>,
+        secrets: Arc<Secrets>,
         cluster: Arc<Cluster>,
         address: Arc<ClusterAddress>,
     ) -> Self {
         let Storage { handles, names, records, responder, .. } = storage.clone();
-        Self { handles, names, records, keys, cluster, address, responder }
+        Self { handles, names, records, secrets, cluster, address, responder }
     }
 
     pub(crate) async fn add(
@@ -77,7 +77,7 @@ impl Alerts {
         let url = url.as_bytes();
         let others = self.list().await?;
         for other in &others {
-            if self.keys.unseal(&other.sealed).await? == url {
+            if self.secrets.unseal(&other.sealed).await? == url {
                 return Err(AdminError::Conflict(format!(
                     "the alert {} has this {receiver} already",
                     other.info.id
@@ -97,7 +97,7 @@ impl Alerts {
         self.records
             .put(
                 &info.id,
-                &Alert { info: info.clone(), sealed: self.keys.seal(url).await? },
+                &Alert { info: info.clone(), sealed: self.secrets.seal(url).await? },
                 Durability::Quorum,
             )
             .await?;
@@ -142,7 +142,7 @@ impl Alerts {
     }
 
     async fn url(&self, alert: &Alert) -> Result<String, ReadError> {
-        String::from_utf8(self.keys.unseal(&alert.sealed).await?)
+        String::from_utf8(self.secrets.unseal(&alert.sealed).await?)
             .map_err(|error| ReadError::Store(error.into()))
     }
 

@@ -24,7 +24,7 @@ use kepler_types::time::{Instant, UnixMillis};
 use tracing::{info, warn};
 
 use crate::common::steps::step_after;
-use crate::people::keys::Keys;
+use crate::people::keys::Secrets;
 use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{AdminError, ReadError, WriteError, random};
 
@@ -38,14 +38,14 @@ pub(crate) struct DynamicDns {
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
-    keys: Arc<Keys>,
+    secrets: Arc<Secrets>,
     http_bind: IpAddr,
 }
 
 impl DynamicDns {
-    pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub(super) fn new(storage: &Storage, secrets: Arc<Secrets>) -> Self {
         let Storage { handles, names, records, procedures, config, .. } = storage.clone();
-        Self { handles, names, records, procedures, keys, http_bind: config.http_bind }
+        Self { handles, names, records, procedures, secrets, http_bind: config.http_bind }
     }
 
     /// Replaces the settings. `https_name` is that of automatic https.
@@ -62,7 +62,7 @@ impl DynamicDns {
             self.check_movable(&name, &new.nodes).map_err(invalid)?;
         }
         self.names.requires(DynamicDnsRecord::LEVEL).await?;
-        let sealed_url = self.keys.seal(url.as_bytes()).await?;
+        let sealed_url = self.secrets.seal(url.as_bytes()).await?;
         let settings = FollowSettings { sealed_url, provider, nodes: new.nodes, every_secs };
         let replace = move |stored: Option<DynamicDnsRecord>| match stored {
             // A node has begun its update between the two writes of this change.
@@ -101,7 +101,7 @@ impl DynamicDns {
 
     /// The update URL, as this node calls it.
     async fn url(&self, following: &DynamicDnsRecord) -> Result<String, WriteError> {
-        let template = self.keys.unseal(&following.settings.sealed_url).await?;
+        let template = self.secrets.unseal(&following.settings.sealed_url).await?;
         Ok(dynamic_dns::url_for(&String::from_utf8_lossy(&template), self.handles.me))
     }
 

@@ -24,7 +24,7 @@ use tracing::debug;
 
 use self::orders::Orders;
 use super::dynamic_dns;
-use crate::people::keys::Keys;
+use crate::people::keys::Secrets;
 use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{AdminError, ReadError};
 
@@ -67,7 +67,7 @@ pub struct Https {
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
-    keys: Arc<Keys>,
+    secrets: Arc<Secrets>,
     /// When the last read of the challenge began, and its result. Anyone can ask, so all who wait share one read.
     challenges: Mutex<Option<(Instant, Option<Certificate>)>>,
 }
@@ -76,10 +76,18 @@ impl Https {
     /// The ALPN name by which a CA asks for [`Https::challenge`].
     pub const CHALLENGE_PROTOCOL: &[u8] = acme::CHALLENGE_PROTOCOL;
 
-    pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub(super) fn new(storage: &Storage, secrets: Arc<Secrets>) -> Self {
         let Storage { handles, names, records, procedures, .. } = storage.clone();
         let challenges = Mutex::default();
-        Self { served: ServedCertificate::default(), handles, names, records, procedures, keys, challenges }
+        Self {
+            served: ServedCertificate::default(),
+            handles,
+            names,
+            records,
+            procedures,
+            secrets,
+            challenges,
+        }
     }
 
     pub(crate) async fn enable(&self, request: EnableHttps) -> Result<HttpsStatus, AdminError> {
@@ -187,7 +195,7 @@ impl Https {
             (None, _) => None,
             (Some(issued), Some(known)) if known.0 == issued => Some(known),
             (Some(issued), _) => {
-                let pem = self.keys.unseal(&issued.sealed).await?;
+                let pem = self.secrets.unseal(&issued.sealed).await?;
                 Some((issued, Certificate::from_pem(&pem, Certificate::HTTP).map_err(ReadError::Store)?))
             }
         };

@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::cluster::Cluster;
-use crate::people::keys::Keys;
+use crate::people::keys::Authenticator;
 use crate::storage::recoder::calculate;
 use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
@@ -74,18 +74,29 @@ pub struct Invitations {
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
-    keys: Arc<Keys>,
+    authenticator: Arc<Authenticator>,
     chunk_size: usize,
     secrets: Mutex<Secrets>,
 }
 
 impl Invitations {
-    pub(crate) fn new(storage: &Storage, cluster: Arc<Cluster>, keys: Arc<Keys>) -> Self {
+    pub(crate) fn new(storage: &Storage, cluster: Arc<Cluster>, authenticator: Arc<Authenticator>) -> Self {
         let Storage { handles, names, records, procedures, .. } = storage.clone();
         let Handles { me, view, roster_status, .. } = handles;
         let chunk_size = storage.config.chunk_size;
         let secrets = Mutex::default();
-        Self { me, cluster, view, roster_status, names, records, procedures, keys, chunk_size, secrets }
+        Self {
+            me,
+            cluster,
+            view,
+            roster_status,
+            names,
+            records,
+            procedures,
+            authenticator,
+            chunk_size,
+            secrets,
+        }
     }
 
     /// Sets the keys and tokens that new machines get from now on.
@@ -164,7 +175,7 @@ impl Invitations {
     pub(crate) async fn end_orphans(&self) -> Result<(), WriteError> {
         self.names.catch_up().await?;
         for stored in self.entries().await? {
-            if !self.keys.is_still_admin(&stored.value.made_by).await? {
+            if !self.authenticator.is_still_admin(&stored.value.made_by).await? {
                 self.end(&stored).await?;
             }
         }
@@ -278,7 +289,7 @@ impl Invitations {
         let Some(stored) = self.records.get::<Entry>(key).await? else { return Ok(None) };
         // This node may have missed the end of that key.
         self.names.sync().await?;
-        Ok(self.keys.is_still_admin(&stored.value.made_by).await?.then_some(stored))
+        Ok(self.authenticator.is_still_admin(&stored.value.made_by).await?.then_some(stored))
     }
 
     async fn entries(&self) -> Result<Vec<StoredRecord<Entry>>, ReadError> {

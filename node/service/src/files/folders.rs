@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::files::locks::{Locks, SubmittedLocks};
-use crate::people::keys::Keys;
+use crate::people::keys::SharedFolders;
 use crate::storage::{Admission, Names, Procedures, Records, Storage};
 use crate::{FolderStream, WriteError, random};
 
@@ -54,7 +54,7 @@ pub struct Folders {
     me: NodeId,
     store: Store,
     tasks: Tasks,
-    keys: Arc<Keys>,
+    shared_folders: Arc<SharedFolders>,
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
@@ -97,12 +97,24 @@ impl Drop for RunningJobGuard {
 }
 
 impl Folders {
-    pub fn new(storage: &Storage, keys: Arc<Keys>, locks: Arc<Locks>) -> Self {
+    pub fn new(storage: &Storage, shared_folders: Arc<SharedFolders>, locks: Arc<Locks>) -> Self {
         let Storage { handles, names, records, procedures, admission, .. } = storage.clone();
         let Handles { me, store, tasks, .. } = handles;
         let running = Mutex::default();
         let takeover = Mutex::new(Takeover::new(me));
-        Self { me, store, tasks, keys, names, records, procedures, locks, admission, running, takeover }
+        Self {
+            me,
+            store,
+            tasks,
+            shared_folders,
+            names,
+            records,
+            procedures,
+            locks,
+            admission,
+            running,
+            takeover,
+        }
     }
 
     /// Starts a job. If the same work is already running, the job waits for it and then does what is left.
@@ -248,7 +260,7 @@ impl Folders {
         if let FolderWork::Move { from, to, .. } = job.work().clone() {
             // Before the first file moves, so that no member's sync sees the folder being emptied.
             let seen = job.seen().clone();
-            self.keys.follow_move(&from, &to, |marker| seen.contains(marker)).boxed().await?;
+            self.shared_folders.follow_move(&from, &to, |marker| seen.contains(marker)).boxed().await?;
         }
         let total = self.store.catalog().count(job.work().from().as_str()).await?;
         let by = client.by.clone();
@@ -286,9 +298,9 @@ impl Folders {
 
     /// Brings the shared folders up to date after a job, and returns the line that reports a failure.
     async fn finish(&self, work: FolderWork) -> Option<FolderLine> {
-        self.keys.forget_folders();
+        self.shared_folders.forget_folders();
         let FolderWork::Move { from, to, .. } = work else { return None };
-        let error = self.keys.move_quotas(&from, &to).await.err()?;
+        let error = self.shared_folders.move_quotas(&from, &to).await.err()?;
         warn!(%error, %from, %to, "could not move the quota of a shared folder");
         Some(FolderLine::Failed { name: from, problem: format!("its quota may not have moved: {error}") })
     }

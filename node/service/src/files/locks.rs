@@ -17,7 +17,7 @@ use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::people::keys::Keys;
+use crate::people::keys::Authenticator;
 use crate::storage::{Freshness, Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
 
@@ -47,15 +47,15 @@ pub struct Locks {
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
-    keys: Arc<Keys>,
+    authenticator: Arc<Authenticator>,
     /// The edits for the next update, by top-level folder. A folder has an entry while an update of it is running.
     waiting: Mutex<BTreeMap<String, Vec<Waiter>>>,
 }
 
 impl Locks {
-    pub fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub fn new(storage: &Storage, authenticator: Arc<Authenticator>) -> Self {
         let Storage { handles, names, records, procedures, .. } = storage.clone();
-        Self { tasks: handles.tasks, names, records, procedures, keys, waiting: Mutex::default() }
+        Self { tasks: handles.tasks, names, records, procedures, authenticator, waiting: Mutex::default() }
     }
 
     /// The locks on a path, above it and below it.
@@ -177,12 +177,12 @@ impl Locks {
         let mut orphans = Vec::new();
         for holder in holders {
             let caller = match holder.parse() {
-                Ok(CallerId::Key(id)) => match self.keys.key(&id).await {
+                Ok(CallerId::Key(id)) => match self.authenticator.key(&id).await {
                     Err(ReadError::Undecodable(_)) => continue,
                     key => key?.map(|key| key.caller()),
                 },
                 Ok(id @ CallerId::Anyone) => {
-                    Some(Caller { id, grants: self.keys.public().await?, knows_cluster: false })
+                    Some(Caller { id, grants: self.authenticator.public().await?, knows_cluster: false })
                 }
                 _ => continue,
             };

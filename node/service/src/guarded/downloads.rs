@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::GuardedServices;
-use crate::people::keys::Keys;
+use crate::people::keys::KeyRecords;
 use crate::{ByteStream, MissingResource, OpenFile, ReadError};
 
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
@@ -29,13 +29,13 @@ impl GuardedServices {
 
     fn revocation_watch(&self) -> Option<Arc<RevocationWatch>> {
         let id = self.caller.id.key()?.clone();
-        let keys = self.services.keys.clone();
-        Some(Arc::new(RevocationWatch { keys, id, valid_at: Mutex::new(Instant::now()) }))
+        let key_records = self.services.keys.key_records.clone();
+        Some(Arc::new(RevocationWatch { key_records, id, valid_at: Mutex::new(Instant::now()) }))
     }
 }
 
 struct RevocationWatch {
-    keys: Arc<Keys>,
+    key_records: Arc<KeyRecords>,
     id: KeyId,
     valid_at: Mutex<Instant>,
 }
@@ -59,7 +59,7 @@ impl RevocationWatch {
 
     /// Fails with the id of a revoked key. One that cannot be looked up now was valid at the start.
     async fn check(self: Arc<Self>) -> Result<(), KeyId> {
-        match self.keys.is_chain_revoked(&self.id).await {
+        match self.key_records.is_chain_revoked(&self.id).await {
             Ok(true) => return Err(self.id.clone()),
             Ok(false) => {}
             Err(error) => warn!(key = %self.id, %error, "cannot check the key of a running download"),

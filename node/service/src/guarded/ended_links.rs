@@ -20,7 +20,8 @@ const MAX_VERSIONS: usize = 64;
 impl GuardedServices {
     /// A page of the links that have ended with their file or folder.
     pub async fn ended_links(&self, after: Option<KeyId>) -> Result<EndedLinks, ReadError> {
-        let (links, next) = self.services.keys.ended_links(after, self.manages().await?).boxed().await?;
+        let (links, next) =
+            self.services.keys.links.ended_links(after, self.manages().await?).boxed().await?;
         let access = self.history_access().await?;
         let mut page = EndedLinks::default();
         for link in links {

@@ -38,7 +38,7 @@ impl GuardedServices {
         if !by_name.is_complete()
             && let Some(owner) = self.key_owner().boxed().await?
         {
-            let person = self.services.keys.person(&owner).boxed().await?;
+            let person = self.services.keys.shared_folders.person(&owner).boxed().await?;
             let person = person.ok_or(ReadError::NotFound(MissingResource::Key(owner.id)))?;
             return Ok(Arc::new(HistoryAccess::of(&person, self.caller.clone(), owner.is_device)));
         }
@@ -247,7 +247,7 @@ impl GuardedServices {
         let Some(id) = self.caller.id.key().filter(|_| self.caller.has_folder(folder)) else {
             return Ok(false);
         };
-        let Some(key) = self.services.keys.key(id).await? else { return Ok(false) };
+        let Some(key) = self.services.keys.authenticator.key(id).await? else { return Ok(false) };
         let readable = if self.caller.may_all(Right::Read, folder) {
             vec![folder]
         } else {

@@ -29,7 +29,7 @@ impl GuardedServices {
         preview.invitations = services.invitations.count_open().await?;
         preview.review = review(services).boxed().await?;
         for stored in services.records.scan::<Key>().await?.records {
-            if let Ok(None) = services.keys.key(&stored.key).await {
+            if let Ok(None) = services.keys.authenticator.key(&stored.key).await {
                 continue;
             }
             match stored.key.kind() {
@@ -51,7 +51,7 @@ impl GuardedServices {
         // This node has caught up only now, and may have missed the end of the caller's key.
         self.check_operator().await?;
         let own_key = match self.caller.id.key() {
-            Some(id) => self.services.keys.stored_key(id).await?,
+            Some(id) => self.services.keys.key_records.stored_key(id).await?,
             None => None,
         };
         warn!(by = %self.caller.id, "resetting all keys");
@@ -74,7 +74,7 @@ async fn check_ready(services: &Services) -> Result<u64, AdminError> {
     services.names.check_caught_up()?;
     services.past.sync_with_majority().await?;
     services.names.requires(level::KEY_RESET).await?;
-    Ok(services.keys.generation().await?)
+    Ok(services.keys.secrets.generation().await?)
 }
 
 async fn reset(
@@ -85,13 +85,13 @@ async fn reset(
     let Services { keys, backups, past, .. } = services;
     backups.pause_all().boxed().await?;
     let in_use = sealed_secrets(&services.records).boxed().await?;
-    keys.begin_reset(generation, &in_use).boxed().await?;
+    keys.secrets.begin_reset(generation, &in_use).boxed().await?;
     past.sync_with_majority().await?;
-    keys.outlast_caches().await;
+    keys.reset.outlast_caches().await;
 
     end_all_keys(services).boxed().await?;
-    keys.erase_key_secrets().boxed().await?;
-    keys.remove_all_second_factors().boxed().await?;
+    keys.reset.erase_key_secrets().boxed().await?;
+    keys.second_factors.remove_all_second_factors().boxed().await?;
     services.invitations.revoke_all().boxed().await?;
     // An old key may have added or resumed one until now.
     backups.pause_all().boxed().await?;
@@ -99,12 +99,12 @@ async fn reset(
     let review = review(services).boxed().await?;
 
     let token = match own_key {
-        Some(old) => Some(keys.create_successor(old).boxed().await?),
+        Some(old) => Some(keys.reset.create_successor(old).boxed().await?),
         None => None,
     };
     // Late, because a saved login needs the old certificate to repeat the reset.
-    let certificate = keys.replace_login_certificate().boxed().await?;
-    keys.finish_reset(generation + 1).boxed().await?;
+    let certificate = keys.secrets.replace_login_certificate().boxed().await?;
+    keys.secrets.finish_reset(generation + 1).boxed().await?;
     let mut outcome = KeyResetOutcome::new(certificate, review);
     outcome.token = token;
     outcome.warnings.extend(warning);
@@ -114,9 +114,9 @@ async fn reset(
 /// A key can set a password, and a password yields a key. So this ends both until no key is left.
 async fn end_all_keys(services: &Services) -> Result<(), AdminError> {
     for _ in 0..MAX_ROUNDS {
-        services.keys.sign_out_everyone().boxed().await?;
+        services.keys.reset.sign_out_everyone().boxed().await?;
         services.past.sync_with_majority().await?;
-        if !services.keys.revoke_all().boxed().await? {
+        if !services.keys.reset.revoke_all().boxed().await? {
             return Ok(());
         }
     }
@@ -143,7 +143,7 @@ async fn review(services: &Services) -> Result<KeyResetReview, AdminError> {
             review.absent_members.push(member);
         }
     }
-    for person in services.keys.people().await? {
+    for person in services.keys.shared_folders.people().await? {
         if person.caller().may_all(Right::Admin, "") {
             review.admins.push(person.user.name.clone());
         }

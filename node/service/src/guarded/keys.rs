@@ -13,14 +13,14 @@ impl GuardedServices {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
         let maker = self.check_new_key(new.kind, &new.grants).await?;
-        self.services.keys.create_key(new, maker).await
+        self.services.keys.issuer.create_key(new, maker).await
     }
 
     /// Creates a key with chosen S3 credentials. All keys share one set of names, so only an admin of everything chooses.
     pub async fn create_credentials(&self, new: api::NewCredentials) -> Result<api::CreatedKey, AdminError> {
         self.check_operator().await?;
         let maker = self.check_new_key(KeyKind::Key, &new.grants).await?;
-        self.services.keys.create_chosen(new, maker).boxed().await
+        self.services.keys.issuer.create_chosen(new, maker).boxed().await
     }
 
     /// The caller as the maker of such a key, if it may create one.
@@ -32,7 +32,7 @@ impl GuardedServices {
             KeyKind::Key | KeyKind::Public => self.caller.hands_out(grant),
         };
         if !self.caller.knows_cluster || !grants.iter().all(may) {
-            let who = self.services.keys.name_of(&self.caller.id);
+            let who = self.services.keys.authenticator.name_of(&self.caller.id);
             return Err(WriteError::Denied(match kind {
                 KeyKind::Link if is_device && grants.iter().all(|grant| self.caller.holds(grant)) => {
                     let admins = self.admins_to_ask().boxed().await?;
@@ -50,14 +50,14 @@ impl GuardedServices {
             }));
         }
         if !self.may_grant(grants) {
-            self.services.keys.check_room().await?;
+            self.services.keys.issuer.check_room().await?;
         }
         Ok(maker)
     }
 
     /// The users who can give a permission, in words such as `an admin (anna, ben)`.
     async fn admins_to_ask(&self) -> Result<String, WriteError> {
-        let people = self.services.keys.people().await?;
+        let people = self.services.keys.shared_folders.people().await?;
         let admins = people.iter().filter(|person| person.caller().may_all(Right::Admin, ""));
         let names: Vec<&str> = admins.map(|admin| admin.user.name.as_str()).collect();
         Ok(if names.is_empty() { "an admin".to_owned() } else { format!("an admin ({})", names.join(", ")) })
@@ -65,13 +65,13 @@ impl GuardedServices {
 
     /// A page of the keys that are not revoked.
     pub async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
-        self.services.keys.keys(after, self.manages().await?).await
+        self.services.keys.issuer.keys(after, self.manages().await?).await
     }
 
     /// A key, unless it is revoked or has expired.
     pub async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let manages = self.manages().await?;
-        Ok(self.services.keys.key(id).await?.filter(manages))
+        Ok(self.services.keys.authenticator.key(id).await?.filter(manages))
     }
 
     /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.
@@ -80,12 +80,12 @@ impl GuardedServices {
         // An admin of everything may revoke a key that this node cannot read.
         if !self.caller.may_all(Right::Admin, "") {
             let manages = self.manages().await?;
-            let stored = self.services.keys.stored_key(id).await?;
+            let stored = self.services.keys.key_records.stored_key(id).await?;
             if !stored.is_some_and(|stored| manages(&stored)) {
                 return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
             }
         }
-        self.services.keys.revoke_key(id, self.by.clone()).await
+        self.services.keys.key_records.revoke_key(id, self.by.clone()).await
     }
 
     /// The names behind key ids. Ids cannot be guessed, so a caller knows only those in the history that it may read.
@@ -93,7 +93,7 @@ impl GuardedServices {
         let mut authors = api::Authors::default();
         if self.caller.sees_history() {
             for id in ids {
-                let name = self.services.keys.author(&id).await?;
+                let name = self.services.keys.key_records.author(&id).await?;
                 authors.names.extend(name.map(|name| (id, name)));
             }
         }
@@ -113,8 +113,8 @@ impl GuardedServices {
             return Err(WriteError::Denied(why.to_owned()).into());
         }
         let keys = &self.services.keys;
-        let is_temporary = by.key().is_some_and(|id| keys.read_only_until(id).is_some());
-        let is_alone = keys.signs_in_alone(is_at_home).await?;
+        let is_temporary = by.key().is_some_and(|id| keys.key_records.read_only_until(id).is_some());
+        let is_alone = keys.key_records.signs_in_alone(is_at_home).await?;
         if is_temporary && !is_alone {
             return Err(WriteError::Denied(READ_ONLY_SIGN_IN.to_owned()).into());
         }
@@ -134,19 +134,19 @@ impl GuardedServices {
             return Err(WriteError::Denied(self.refusal("pass these permissions on")).into());
         }
         let key = api::NewKey { name, grants, expires_in_secs, ..api::NewKey::default() };
-        keys.create_sign_in(key, maker, by.clone(), is_alone).await
+        keys.sign_in_codes.create_sign_in(key, maker, by.clone(), is_alone).await
     }
 
     /// Cancels a code that has not been used.
     pub async fn cancel_sign_in(&self, id: &KeyId) -> Result<(), SignInError> {
         self.check_not_revoked().await.map_err(WriteError::from)?;
-        self.services.keys.cancel_sign_in(id, self.manages().await?).await
+        self.services.keys.sign_in_codes.cancel_sign_in(id, self.manages().await?).await
     }
 
     /// The user whose signed-in device the caller is.
     pub(super) async fn device_owner(&self) -> Result<Option<Owner>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
-        Ok(self.services.keys.key(id).await?.filter(Key::is_device).and_then(|key| key.owner))
+        Ok(self.services.keys.authenticator.key(id).await?.filter(Key::is_device).and_then(|key| key.owner))
     }
 
     /// The caller as the maker of a key with `grants`, and whether it is a user's device. What a device makes belongs to the user,
@@ -157,6 +157,7 @@ impl GuardedServices {
             Some(id) => self
                 .services
                 .keys
+                .authenticator
                 .key(id)
                 .await?
                 .map(|key| (key.owner, key.expires))

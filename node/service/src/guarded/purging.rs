@@ -16,7 +16,7 @@ impl GuardedServices {
     pub async fn confirm_password(&self, password: &str) -> Result<(), PasswordError> {
         let denied = || WriteError::Denied("only a user's signed-in device has a password".to_owned());
         let (owner, device) = self.device_owner().await?.zip(self.caller.id.key()).ok_or_else(denied)?;
-        self.services.keys.confirm_password(device, &owner.name, password).boxed().await
+        self.services.keys.users.confirm_password(device, &owner.name, password).boxed().await
     }
 
     pub async fn delete_snapshot(&self, id: &SnapshotId) -> Result<(), WriteError> {
@@ -90,13 +90,13 @@ impl GuardedServices {
         if !is_at_home {
             return Ok(Vec::new());
         }
-        let mut people = self.services.keys.people().await?;
+        let mut people = self.services.keys.shared_folders.people().await?;
         people.retain(|person| !person.owns(folder) && !person.caller().may_all(Right::Admin, folder));
         Ok(people.into_iter().map(|person| person.user.id).collect())
     }
 
     async fn check_password_typed(&self) -> Result<(), WriteError> {
         let device = self.caller.id.key().ok_or(WriteError::NeedsPassword)?;
-        self.services.keys.check_password_typed(device).boxed().await
+        self.services.keys.users.check_password_typed(device).boxed().await
     }
 }

@@ -15,12 +15,12 @@ impl GuardedServices {
             Some(owner) if !self.caller.may_all(Right::Admin, "") => vec![(owner.name, owner.id)],
             _ => {
                 self.check_operator().await?;
-                keys.users().await?.into_iter().map(|user| (user.name, user.id)).collect()
+                keys.users.users().await?.into_iter().map(|user| (user.name, user.id)).collect()
             }
         };
         let mut factors = Vec::new();
         for (name, id) in users {
-            factors.extend(keys.second_factor_info(name, &id).boxed().await?);
+            factors.extend(keys.second_factors.second_factor_info(name, &id).boxed().await?);
         }
         Ok(api::SecondFactors::new(factors))
     }
@@ -28,7 +28,7 @@ impl GuardedServices {
     /// Generates a seed for the caller's authenticator app.
     pub async fn draw_seed(&self) -> Result<api::SecondFactorSeed, WriteError> {
         let (_, name) = self.device_and_user().await?;
-        self.services.keys.draw_seed(&name).boxed().await
+        self.services.keys.second_factors.draw_seed(&name).boxed().await
     }
 
     /// Turns the caller's own second factor on.
@@ -37,24 +37,24 @@ impl GuardedServices {
         new: api::NewSecondFactor,
     ) -> Result<api::RecoveryCodes, PasswordError> {
         let (device, name) = self.device_and_user().await?;
-        self.services.keys.enable_second_factor(device, &name, new).boxed().await
+        self.services.keys.second_factors.enable_second_factor(device, &name, new).boxed().await
     }
 
     /// Turns the caller's own second factor off.
     pub async fn disable_second_factor(&self, proof: api::SecondFactorProof) -> Result<(), PasswordError> {
         let (device, name) = self.device_and_user().await?;
-        self.services.keys.disable_second_factor(device, &name, proof).boxed().await
+        self.services.keys.second_factors.disable_second_factor(device, &name, proof).boxed().await
     }
 
     /// Removes the second factor of another user.
     pub async fn remove_second_factor(&self, name: &UserName) -> Result<(), AdminError> {
         self.check_operator().await?;
         let key = match self.caller.id.key() {
-            Some(id) => self.services.keys.stored_key(id).boxed().await?,
+            Some(id) => self.services.keys.key_records.stored_key(id).boxed().await?,
             None => None,
         };
         let admin = key.and_then(|key| key.owner).map(|owner| owner.id);
-        self.services.keys.remove_second_factor(name, admin).boxed().await
+        self.services.keys.second_factors.remove_second_factor(name, admin).boxed().await
     }
 
     async fn device_and_user(&self) -> Result<(&KeyId, UserName), WriteError> {

@@ -26,13 +26,13 @@ impl GuardedServices {
         let maker = self.check_new_key(KeyKind::Link, &whole_folder).await?;
         let grants = vec![LinkSelection::placeholder(folder)];
         let link = api::NewKey { name, kind: KeyKind::Link, grants, expires_in_secs, password };
-        self.services.keys.create_selection(link, selected, maker).boxed().await
+        self.services.keys.issuer.create_selection(link, selected, maker).boxed().await
     }
 
     /// A link that the caller or its user has made, with its secret.
     pub async fn show_link(&self, id: &KeyId) -> Result<api::CreatedKey, WriteError> {
         let (maker, _) = self.maker(&self.caller.grants).await?;
-        self.services.keys.show_link(id, &maker).boxed().await
+        self.services.keys.issuer.show_link(id, &maker).boxed().await
     }
 
     /// Sets when such a link expires.
@@ -42,6 +42,6 @@ impl GuardedServices {
         change: api::ShareChange,
     ) -> Result<api::CreatedKey, WriteError> {
         let (maker, _) = self.maker(&self.caller.grants).await?;
-        self.services.keys.change_link(id, change, &maker).boxed().await
+        self.services.keys.issuer.change_link(id, change, &maker).boxed().await
     }
 }

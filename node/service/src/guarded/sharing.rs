@@ -68,13 +68,13 @@ impl GuardedServices {
             self.check_readable_folder(&folder).await?;
             let keys = &self.services.keys;
             let overview = self.overview().await?;
-            keys.require_shared_folders().await?;
-            let person = keys.bound_person(&change.user).await?;
+            keys.shared_folders.require_shared_folders().await?;
+            let person = keys.accounts.bound_person(&change.user).await?;
             self.check_role_change(&folder, &person, change.role, &overview)?;
             if change.role != FolderRole::None && !self.is_admin() {
                 self.check_room_to_share(&folder, &person).await?;
             }
-            keys.set_role(&person, &folder, change.role).await?;
+            keys.accounts.set_role(&person, &folder, change.role).await?;
             Ok(self.access_to(folder, &self.overview().await?))
         })
     }
@@ -82,13 +82,13 @@ impl GuardedServices {
     /// The user whose device or app key the caller is.
     pub(super) async fn person(&self) -> Result<Option<Arc<Person>>, ReadError> {
         let Some(owner) = self.key_owner().await? else { return Ok(None) };
-        self.services.keys.person(&owner).await
+        self.services.keys.shared_folders.person(&owner).await
     }
 
     /// The owner of the caller's key, unless that is a link.
     pub(super) async fn key_owner(&self) -> Result<Option<Owner>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
-        let key = self.services.keys.stored_key(id).await?;
+        let key = self.services.keys.key_records.stored_key(id).await?;
         // A key that was just deleted must not pass for one without a user.
         Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.owner)
     }
@@ -109,8 +109,8 @@ impl GuardedServices {
 
     async fn overview_for(&self, owner: Option<Owner>) -> Result<Overview, WriteError> {
         let user = owner.map(|owner| owner.id);
-        let people = self.services.keys.people().await?;
-        let mut folders = self.services.keys.shared_folders(|_| true).await?;
+        let people = self.services.keys.shared_folders.people().await?;
+        let mut folders = self.services.keys.shared_folders.shared_folders(|_| true).await?;
         folders.retain(SharedFolder::is_in_use);
         let me = people.iter().find(|person| Some(&person.user.id) == user.as_ref()).cloned();
         Ok(Overview { people, folders, me })
@@ -237,7 +237,7 @@ impl GuardedServices {
             )));
         }
         let result = write.await;
-        self.services.keys.forget_folders();
+        self.services.keys.shared_folders.forget_folders();
         result
     }
 
@@ -267,7 +267,7 @@ impl GuardedServices {
         };
         let keys = &self.services.keys;
         self.services.names.sync().await?;
-        keys.bind_users(|user| has_grant_in(user, from)).await?;
+        keys.shared_folders.bind_users(|user| has_grant_in(user, from)).await?;
         for folder in self.removable(|shared| shared.is_within(from.as_str())).await? {
             let target = moved_name(&folder, from, to)?;
             // Its members would get a part of a folder whose owner has not agreed.
@@ -285,6 +285,7 @@ impl GuardedServices {
             let first = ListQuery { prefix: target.to_string(), delimiter: None, after, limit: 1 };
             if !self.services.names.list(first).await?.0.files.is_empty()
                 || keys
+                    .shared_folders
                     .shared_folders(|there| *there.name() == target)
                     .await?
                     .iter()
@@ -302,7 +303,9 @@ impl GuardedServices {
         is_affected: impl Fn(&SharedFolder) -> bool,
     ) -> Result<Vec<SharedFolder>, WriteError> {
         // A full disk must not prevent a delete.
-        if let Err(error) = self.services.keys.bind_users(|user| has_grant_in(user, folder)).await {
+        if let Err(error) =
+            self.services.keys.shared_folders.bind_users(|user| has_grant_in(user, folder)).await
+        {
             warn!(%error, %folder, "could not bind the users of a folder before its deletion");
         }
         self.removable(is_affected).await
@@ -313,7 +316,7 @@ impl GuardedServices {
         &self,
         is_affected: impl Fn(&SharedFolder) -> bool,
     ) -> Result<Vec<SharedFolder>, WriteError> {
-        let mut folders = self.services.keys.shared_folders(is_affected).await?;
+        let mut folders = self.services.keys.shared_folders.shared_folders(is_affected).await?;
         folders.retain(SharedFolder::is_in_use);
         if folders.is_empty() {
             return Ok(folders);

@@ -17,7 +17,7 @@ impl GuardedServices {
     /// What the caller's caps are counted under: the user whom its key belongs to, or else the caller itself.
     pub async fn account(&self) -> Result<CallerId, ReadError> {
         let Some(id) = self.caller.id.key() else { return Ok(self.caller.id.clone()) };
-        let owner = self.services.keys.key(id).await?.and_then(|key| key.owner);
+        let owner = self.services.keys.authenticator.key(id).await?.and_then(|key| key.owner);
         Ok(CallerId::Key(owner.map_or_else(|| id.clone(), |owner| owner.id)))
     }
 

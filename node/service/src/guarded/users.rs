@@ -19,7 +19,16 @@ impl GuardedServices {
     pub async fn users(&self) -> Result<api::Users, AdminError> {
         self.check_operator().await?;
         Ok(api::Users {
-            users: self.services.keys.people().boxed().await?.iter().map(Person::info).collect(),
+            users: self
+                .services
+                .keys
+                .shared_folders
+                .people()
+                .boxed()
+                .await?
+                .iter()
+                .map(Person::info)
+                .collect(),
         })
     }
 
@@ -36,7 +45,7 @@ impl GuardedServices {
         self.check_operator().await?;
         let is_home_given = new.home.is_some();
         let quota = new.quota_bytes;
-        let user = self.services.keys.draft_user(new).await?;
+        let user = self.services.keys.accounts.draft_user(new).await?;
         if !is_home_given {
             self.check_unused(&user).boxed().await?;
         }
@@ -46,7 +55,7 @@ impl GuardedServices {
         if quota.is_some() {
             self.set_quota(user.home.clone(), quota).boxed().await?;
         }
-        let mut welcome = self.services.keys.add_user(user, self.caller.id.clone()).boxed().await?;
+        let mut welcome = self.services.keys.accounts.add_user(user, self.caller.id.clone()).boxed().await?;
         welcome.user.new_folders = new_folders;
         Ok(welcome)
     }
@@ -58,7 +67,7 @@ impl GuardedServices {
         change: api::UserChange,
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
-        let before = self.services.keys.bound_person(name).boxed().await?;
+        let before = self.services.keys.accounts.bound_person(name).boxed().await?;
         let mut added = change.grants.clone().unwrap_or_default();
         check_effect(&User { grants: added.clone(), ..before.user.clone() }, &before.user.grants)?;
         added.retain(|grant| !before.user.grants.contains(grant));
@@ -66,7 +75,7 @@ impl GuardedServices {
         if added.iter().any(|grant| grant.right == Right::Admin) {
             self.services.invitations.end_orphans().boxed().await?;
         }
-        let after = self.services.keys.change_user(&before, change).boxed().await?;
+        let after = self.services.keys.accounts.change_user(&before, change).boxed().await?;
         // The change is made, and a folder also appears with its first file.
         drop(self.make_folders(new_folders.clone()).boxed().await);
         Ok(api::UserInfo { new_folders, ..after.info() })
@@ -75,19 +84,19 @@ impl GuardedServices {
     /// Removes a user with their devices, keys and links. Their files stay.
     pub async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
         self.check_operator().await?;
-        self.services.keys.remove_user(name).boxed().await
+        self.services.keys.accounts.remove_user(name).boxed().await
     }
 
     /// Issues a code with which a user chooses a new password. It ends with the caller's key or admin permission.
     pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
         self.check_operator().await?;
-        self.services.keys.welcome(name, self.caller.id.clone()).boxed().await
+        self.services.keys.accounts.welcome(name, self.caller.id.clone()).boxed().await
     }
 
     /// The user whose signed-in device the caller is.
     pub async fn user(&self) -> Result<Option<api::UserInfo>, ReadError> {
         let Some(owner) = self.device_owner().await? else { return Ok(None) };
-        Ok(self.services.keys.person(&owner).await?.map(|person| person.info()))
+        Ok(self.services.keys.shared_folders.person(&owner).await?.map(|person| person.info()))
     }
 
     /// Signs a user out everywhere. A device may do that for its own user.
@@ -100,7 +109,7 @@ impl GuardedServices {
             self.check_operator().await?;
         }
         let kept = if request.keep_this_device { self.caller.id.key().cloned() } else { None };
-        self.services.keys.sign_out(&name, kept, request.forget_password).boxed().await
+        self.services.keys.accounts.sign_out(&name, kept, request.forget_password).boxed().await
     }
 
     /// Changes the caller's own password.
@@ -108,13 +117,18 @@ impl GuardedServices {
         let denied =
             || WriteError::Denied("only a user's signed-in device can change their password".to_owned());
         let (owner, device) = self.device_owner().await?.zip(self.caller.id.key()).ok_or_else(denied)?;
-        self.services.keys.change_password(device, &owner.name, change).boxed().await
+        self.services.keys.sessions.change_password(device, &owner.name, change).boxed().await
     }
 
     /// Refuses a default home that has files, or that another user has or had. Its trash may be theirs.
     async fn check_unused(&self, User { name, home, .. }: &User) -> Result<(), AdminError> {
         let has_files = self.has_files(home).await?;
-        let folders = self.services.keys.shared_folders(|folder| folder.is_within(home.as_str())).await?;
+        let folders = self
+            .services
+            .keys
+            .shared_folders
+            .shared_folders(|folder| folder.is_within(home.as_str()))
+            .await?;
         let users = self.services.records.scan::<User>().await?.records;
         let mut others = users.into_iter().map(|stored| Person::new(stored.value, &folders).user);
         let why = match others.find(|other| has_grant_in(other, home)) {

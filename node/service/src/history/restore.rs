@@ -29,7 +29,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::History;
 use super::reader::{HistoryError, HistoryReader, Moment, trash_of};
 use super::restore_room::RestoreRoom;
-use crate::people::keys::Keys;
+use crate::people::keys::SharedFolders;
 use crate::storage::{Past, Procedures, Runner, Storage, Writer};
 use crate::{ReadError, WriteError};
 
@@ -68,7 +68,7 @@ pub enum Subject {
 
 pub struct Restorer {
     tasks: Tasks,
-    keys: Arc<Keys>,
+    shared_folders: Arc<SharedFolders>,
     past: Arc<Past>,
     history: Arc<History>,
     reader: Arc<HistoryReader>,
@@ -129,12 +129,12 @@ enum Outcome {
 impl Restorer {
     pub fn new(
         storage: &Storage,
-        keys: Arc<Keys>,
+        shared_folders: Arc<SharedFolders>,
         history: Arc<History>,
         reader: Arc<HistoryReader>,
     ) -> Self {
         let Storage { handles, past, procedures, writer, .. } = storage.clone();
-        Self { tasks: handles.tasks, keys, past, history, reader, procedures, writer }
+        Self { tasks: handles.tasks, shared_folders, past, history, reader, procedures, writer }
     }
 
     /// Restores a file, or starts to restore a folder. Only the versions that `access` sees count.
@@ -180,7 +180,7 @@ impl Restorer {
             if let Some(moment) = &moment {
                 // A name whose history the caller does not see gets no files back.
                 let time = moment.as_of.time;
-                self.keys
+                self.shared_folders
                     .undo_moves(folder.as_str(), time, |name| access.reaches(name, time))
                     .boxed()
                     .await?;
@@ -265,7 +265,7 @@ impl Restorer {
     /// The shared folders in `folder`. A deleted one counts only if no other folder has had its name since.
     async fn shared_folders(&self, folder: &Folder) -> Result<Vec<SharedFolder>, ReadError> {
         let mut found = Vec::new();
-        for shared in self.keys.shared_folders(|shared| shared.is_within(folder.as_str())).await? {
+        for shared in self.shared_folders.shared_folders(|shared| shared.is_within(folder.as_str())).await? {
             let counts = match shared.latest.until {
                 None => shared.is_in_use(),
                 Some(deleted_at) => self.is_vacant_since(shared.name(), deleted_at).await?,
@@ -280,12 +280,12 @@ impl Restorer {
     /// Gives a folder that is back the members of `deleted`. Without that, it reports if the folder had any.
     async fn restore_members(&self, name: &Name, deleted: Option<&SharedFolder>) -> Result<(), HistoryError> {
         if let Some(deleted) = deleted {
-            return Ok(self.keys.rebind(deleted, name.clone()).await?);
+            return Ok(self.shared_folders.rebind(deleted, name.clone()).await?);
         }
         let had_members = |shared: &SharedFolder| {
             shared.name() == name && shared.members.values().any(Participant::has_access)
         };
-        if self.keys.shared_folders(had_members).await?.is_empty() {
+        if self.shared_folders.shared_folders(had_members).await?.is_empty() {
             return Ok(());
         }
         let why =

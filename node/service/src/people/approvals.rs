@@ -10,7 +10,7 @@ use kepler_types::access::{CallerId, KeyId};
 use kepler_types::record;
 use tokio::sync::Mutex;
 
-use super::keys::Keys;
+use super::keys::KeyRecords;
 use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError, random};
 
@@ -18,16 +18,16 @@ use crate::{Limits, ReadError, WriteError, random};
 pub(crate) struct Approvals {
     names: Arc<Names>,
     records: Records,
-    keys: Arc<Keys>,
+    key_records: Arc<KeyRecords>,
     limits: Limits,
     /// Held from counting to writing, so that concurrent requests to this node cannot exceed the caps.
     adding: Mutex<()>,
 }
 
 impl Approvals {
-    pub fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub fn new(storage: &Storage, key_records: Arc<KeyRecords>) -> Self {
         let Storage { names, records, limits, .. } = storage.clone();
-        Self { names, records, keys, limits, adding: Mutex::default() }
+        Self { names, records, key_records, limits, adding: Mutex::default() }
     }
 
     /// Stores an approval of `maker`, which counts against the cap of `account`.
@@ -61,7 +61,7 @@ impl Approvals {
                 continue;
             }
             if let Some(maker) = maker_of(&stored.key)
-                && self.keys.is_chain_revoked(&maker).await?
+                && self.key_records.is_chain_revoked(&maker).await?
             {
                 continue;
             }

@@ -16,7 +16,7 @@ use kepler_types::record::{self, Record};
 use kepler_types::time::UnixMillis;
 use tokio::sync::Mutex;
 
-use super::keys::{Keys, Maker, SignInError, is_same};
+use super::keys::{Authenticator, KeyIssuer, KeyLayers, Maker, Secrets, SignInError, is_same};
 use crate::storage::{Names, Past, Records, Storage};
 use crate::{ListQuery, ReadError, Select, WriteError, random};
 
@@ -59,15 +59,26 @@ pub struct FirstRun {
     names: Arc<Names>,
     records: Records,
     past: Arc<Past>,
-    keys: Arc<Keys>,
+    secrets: Arc<Secrets>,
+    authenticator: Arc<Authenticator>,
+    issuer: Arc<KeyIssuer>,
     /// Locked while a code is redeemed, so that only one request gets a key.
     open: Mutex<Option<OpenCode>>,
 }
 
 impl FirstRun {
-    pub(crate) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub(crate) fn new(storage: &Storage, keys: &KeyLayers) -> Self {
         let Storage { handles, names, records, past, .. } = storage.clone();
-        Self { store: handles.store, names, records, past, keys, open: Mutex::default() }
+        Self {
+            store: handles.store,
+            names,
+            records,
+            past,
+            secrets: keys.secrets.clone(),
+            authenticator: keys.authenticator.clone(),
+            issuer: keys.issuer.clone(),
+            open: Mutex::default(),
+        }
     }
 
     /// Whether `code` has the form of a setup code.
@@ -110,8 +121,8 @@ impl FirstRun {
                 Recipient::Log => CallerId::Root,
             };
             if !self.is_new(recipient).await?
-                || !self.keys.is_still_admin(&issuer).await?
-                || self.keys.generation().await? != *generation
+                || !self.authenticator.is_still_admin(&issuer).await?
+                || self.secrets.generation().await? != *generation
             {
                 *open = None;
                 return Err(SignInError::InvalidSetup);
@@ -122,7 +133,7 @@ impl FirstRun {
                 ..NewKey::default()
             };
             let maker = Maker { id: issuer, owner: None, until: None, is_home_only };
-            let key = self.keys.create_key(new, maker).await?;
+            let key = self.issuer.create_key(new, maker).await?;
             *open = None;
             Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
         })
@@ -136,7 +147,7 @@ impl FirstRun {
         if !self.is_new(&recipient).await? {
             return Ok(None);
         }
-        let generation = self.keys.generation().await?;
+        let generation = self.secrets.generation().await?;
         Ok(Some(open.insert(OpenCode::new(recipient, generation, wall_clock())?).secret.clone()))
     }
 

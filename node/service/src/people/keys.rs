@@ -4,19 +4,23 @@
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
 //! reaching it.
 //!
+//! Each layer is one type, which calls only those after it in this table. To follow a request, start at `authenticator`.
+//!
 //! | module | owns |
 //! | --- | --- |
-//! | this file, `known`, `secret`, `aliases` | whether a key is in force; its cache; its secret; chosen S3 credentials |
-//! | `master`, `reset` | the record of the master secret; ending all keys after a theft |
-//! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
-//! | `ended_links` | the links that stay listed after their file or folder is gone |
-//! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
-//! | `login_certificates` | the certificates that saved logins pin |
-//! | `temporary` | read-only sign-ins while one of two machines is off |
-//! | `setup_keys` | the end of the key that a setup link gave |
+//! | `reset` | ending all keys after a theft |
+//! | `signins` | signing in with a one-time code |
+//! | `sessions` | signing in with a password; the end of a setup link's key |
+//! | `accounts` | adding, changing and removing users; welcome codes |
+//! | `issuer` | creating and listing keys, links and chosen S3 credentials |
+//! | `authenticator` | whether a key is accepted, and with which grants; the words of a refusal |
+//! | `links` | whether a share link's file, folder or selection is still there; ended links |
+//! | `folders` | homes, shared folders and their members |
 //! | `second_factors` | the codes that a sign-in needs besides the password |
-//! | `refusals` | the words with which a caller is refused |
-//! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
+//! | `users` | the records of users; checking their passwords |
+//! | `key_records` | whether a key is revoked or expired; its last use; temporary read-only keys |
+//! | `secrets` | the master secret; encrypting stored secrets; the certificates that saved logins pin |
+//! | `known`, `passwords`, `crypto` | the cache that the layers share; hashing passwords; deriving and sealing secrets |
 
 mod accounts;
 mod authenticator;
@@ -38,82 +42,190 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use kepler_base::tasks::Tasks;
-use kepler_records::keys::temporary::TemporaryKeys;
-use kepler_store::Store;
-use kepler_types::access::Key;
-use kepler_types::record;
-use kepler_types::record::Record;
-use parking_lot::Mutex;
-
+use self::accounts::Accounts;
+pub use self::authenticator::Authenticator;
 pub use self::crypto::is_same;
-pub(crate) use self::folders::moved_name;
-pub(crate) use self::issuer::Maker;
+pub(crate) use self::folders::{SharedFolders, moved_name};
+pub(crate) use self::issuer::{KeyIssuer, Maker};
+pub(crate) use self::key_records::KeyRecords;
 pub use self::key_records::READ_ONLY_SIGN_IN;
-use self::key_records::{delete_key, listed_since};
 pub use self::known::ChosenKey;
 use self::known::KnownKeys;
+use self::links::Links;
 use self::passwords::Passwords;
 pub use self::passwords::{PasswordError, SecondFactorError};
-use self::second_factors::UnstoredAttempts;
+use self::reset::KeyReset;
+use self::second_factors::{SecondFactors, UnstoredAttempts};
+pub(crate) use self::secrets::Secrets;
+use self::sessions::Sessions;
+use self::signins::SignInCodes;
 pub use self::signins::SignInError;
-use crate::storage::{Names, Procedures, Records, Storage};
-use crate::{Limits, WriteError};
+use self::users::Users;
+use crate::WriteError;
+use crate::storage::Storage;
 
 /// How long a key is cached.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// Access keys. Gateways authenticate callers with the public methods.
-pub struct Keys {
-    store: Store,
-    tasks: Tasks,
-    names: Arc<Names>,
-    records: Records,
-    procedures: Arc<Procedures>,
-    known: KnownKeys,
-    temporary: Mutex<TemporaryKeys>,
-    passwords: Passwords,
-    unstored_attempts: UnstoredAttempts,
-    limits: Limits,
-    /// Whether the links of earlier releases have been bound.
-    has_bound_links: AtomicBool,
+/// All layers, from the lowest to the highest.
+pub struct KeyLayers {
+    pub secrets: Arc<Secrets>,
+    pub key_records: Arc<KeyRecords>,
+    pub(crate) users: Arc<Users>,
+    pub(crate) second_factors: Arc<SecondFactors>,
+    pub(crate) shared_folders: Arc<SharedFolders>,
+    pub(crate) links: Arc<Links>,
+    pub authenticator: Arc<Authenticator>,
+    pub(crate) issuer: Arc<KeyIssuer>,
+    pub(crate) accounts: Arc<Accounts>,
+    pub sessions: Arc<Sessions>,
+    pub sign_in_codes: Arc<SignInCodes>,
+    pub(crate) reset: Arc<KeyReset>,
 }
 
-impl Keys {
+impl KeyLayers {
     pub(crate) fn new(storage: &Storage) -> Self {
-        let Storage { handles, names, records, procedures, limits, .. } = storage.clone();
-        Self {
-            store: handles.store,
-            tasks: handles.tasks,
-            names,
-            records,
-            procedures,
-            known: KnownKeys::default(),
-            temporary: Mutex::default(),
-            passwords: Passwords::default(),
+        let Storage { handles, names, records, procedures, .. } = storage;
+        let known = Arc::new(KnownKeys::default());
+        let passwords = Arc::new(Passwords::default());
+        let secrets = Arc::new(Secrets {
+            store: handles.store.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            known: known.clone(),
+        });
+        let key_records = Arc::new(KeyRecords {
+            store: handles.store.clone(),
+            tasks: handles.tasks.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            known: known.clone(),
+            secrets: secrets.clone(),
+        });
+        let users = Arc::new(Users {
+            store: handles.store.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            passwords: passwords.clone(),
+        });
+        let second_factors = Arc::new(SecondFactors {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            secrets: secrets.clone(),
+            users: users.clone(),
             unstored_attempts: UnstoredAttempts::default(),
-            limits,
+        });
+        let shared_folders = Arc::new(SharedFolders {
+            store: handles.store.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            known: known.clone(),
+            key_records: key_records.clone(),
+            users: users.clone(),
+        });
+        let links = Arc::new(Links {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            limits: storage.limits,
+            known: known.clone(),
+            key_records: key_records.clone(),
             has_bound_links: AtomicBool::new(false),
+        });
+        let authenticator = Arc::new(Authenticator {
+            store: handles.store.clone(),
+            records: records.clone(),
+            known: known.clone(),
+            passwords: passwords.clone(),
+            secrets: secrets.clone(),
+            key_records: key_records.clone(),
+            shared_folders: shared_folders.clone(),
+            links: links.clone(),
+        });
+        let issuer = Arc::new(KeyIssuer {
+            store: handles.store.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            limits: storage.limits,
+            known: known.clone(),
+            passwords: passwords.clone(),
+            secrets: secrets.clone(),
+            key_records: key_records.clone(),
+            links: links.clone(),
+            authenticator: authenticator.clone(),
+        });
+        let accounts = Arc::new(Accounts {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            known: known.clone(),
+            secrets: secrets.clone(),
+            key_records: key_records.clone(),
+            users: users.clone(),
+            shared_folders: shared_folders.clone(),
+            links: links.clone(),
+            authenticator: authenticator.clone(),
+        });
+        let sessions = Arc::new(Sessions {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            passwords: passwords.clone(),
+            secrets: secrets.clone(),
+            key_records: key_records.clone(),
+            users: users.clone(),
+            second_factors: second_factors.clone(),
+            authenticator: authenticator.clone(),
+            issuer: issuer.clone(),
+            accounts: accounts.clone(),
+        });
+        let sign_in_codes = Arc::new(SignInCodes {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            known: known.clone(),
+            secrets: secrets.clone(),
+            key_records: key_records.clone(),
+            authenticator: authenticator.clone(),
+            issuer: issuer.clone(),
+        });
+        let reset = Arc::new(KeyReset {
+            records: records.clone(),
+            procedures: procedures.clone(),
+            known: known.clone(),
+            secrets: secrets.clone(),
+            users: users.clone(),
+            shared_folders: shared_folders.clone(),
+            issuer: issuer.clone(),
+        });
+        Self {
+            secrets,
+            key_records,
+            users,
+            second_factors,
+            shared_folders,
+            links,
+            authenticator,
+            issuer,
+            accounts,
+            sessions,
+            sign_in_codes,
+            reset,
         }
     }
 
     /// Revokes links whose targets are gone, and old setup keys. Deletes expired sign-in codes, and keys that ended long ago.
     pub async fn sweep(&self) -> Result<(), WriteError> {
-        let links = self.sweep_links().await;
-        let mut result = links.and(self.sweep_sign_ins().await);
-        result = result.and(self.sweep_folders().await);
-        result = result.and(self.sweep_ended_links().await);
-        result = result.and(Box::pin(self.end_setup_keys()).await);
-        let long_ago = listed_since();
-        for stored in self.records.scan::<Key>().await?.records {
-            if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
-                result = result.and(delete_key(&self.records, &stored.key).await);
-            }
-        }
-        result
-    }
-
-    fn looks_after<R: Record>(&self, key: &R::Key) -> bool {
-        record::name_of::<R>(key).is_ok_and(|name| self.names.looks_after(&name))
+        let links = self.links.sweep_links().await;
+        let mut result = links.and(self.sign_in_codes.sweep_sign_ins().await);
+        result = result.and(self.shared_folders.sweep_folders().await);
+        result = result.and(self.links.sweep_ended_links().await);
+        result = result.and(Box::pin(self.sessions.end_setup_keys()).await);
+        result.and(self.key_records.sweep_keys().await)
     }
 }

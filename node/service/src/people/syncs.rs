@@ -14,7 +14,7 @@ use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
 use tracing::debug;
 
-use crate::people::keys::Keys;
+use crate::people::keys::Authenticator;
 use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError};
 
@@ -25,7 +25,7 @@ const MAX_PROBLEMS: usize = 20;
 pub struct Syncs {
     names: Arc<Names>,
     records: Records,
-    keys: Arc<Keys>,
+    authenticator: Arc<Authenticator>,
     limits: Limits,
     /// The latest report of each sync that is not stored yet, by its key as text.
     pending: Mutex<BTreeMap<String, PendingReport>>,
@@ -47,10 +47,10 @@ enum KeyState {
 }
 
 impl Syncs {
-    pub(crate) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+    pub(crate) fn new(storage: &Storage, authenticator: Arc<Authenticator>) -> Self {
         let Storage { names, records, limits, .. } = storage.clone();
         let storing = tokio::sync::Mutex::default();
-        Self { names, records, keys, limits, pending: Mutex::default(), storing }
+        Self { names, records, authenticator, limits, pending: Mutex::default(), storing }
     }
 
     /// Queues a report. One that exceeds a cap is dropped, and the sync's next request brings it again.
@@ -163,7 +163,7 @@ impl Syncs {
 
     async fn key_state(&self, key: &SyncKey) -> Result<KeyState, ReadError> {
         let Some(id) = key.caller.key() else { return Ok(KeyState::Valid(None)) };
-        Ok(match self.keys.key(id).await? {
+        Ok(match self.authenticator.key(id).await? {
             Some(key) => KeyState::Valid(key.owner.map(|owner| owner.name)),
             None => KeyState::Ended,
         })

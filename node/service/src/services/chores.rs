@@ -41,12 +41,14 @@ pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
     };
     let tidy = |name, purpose, job: Job| start(Spec::new(name, purpose), false, job);
     tidy("folder-jobs", "resumes abandoned folder operations", |s| s.folders.resume_jobs().boxed());
-    tidy("link-binding", "binds share links of earlier releases", |s| s.keys.bind_old_links().boxed());
+    tidy("link-binding", "binds share links of earlier releases", |s| s.keys.links.bind_old_links().boxed());
     tidy("folder-binding", "binds the permissions of users to their folders", |s| {
-        s.keys.bind_own_users().boxed()
+        s.keys.shared_folders.bind_own_users().boxed()
     });
-    tidy("key-use", "records when keys were last used", |s| s.keys.record_uses().boxed());
-    tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| s.keys.reseal().boxed());
+    tidy("key-use", "records when keys were last used", |s| s.keys.key_records.record_uses().boxed());
+    tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| {
+        s.keys.secrets.reseal().boxed()
+    });
     tidy("sync-reports", "records the state of two-way syncs", |s| s.syncs.store_reports().boxed());
     tidy("quotas", "applies quotas set through other nodes", |s| s.quotas.refresh().err_into().boxed());
 

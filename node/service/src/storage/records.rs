@@ -42,6 +42,11 @@ impl Records {
         Self { store, names, reader, writer, undecodable: Arc::default() }
     }
 
+    /// Whether this node does the background work for a record.
+    pub(crate) fn looks_after<R: Record>(&self, key: &R::Key) -> bool {
+        record::name_of::<R>(key).is_ok_and(|name| self.names.looks_after(&name))
+    }
+
     /// Reads a record from a majority. One that cannot be decoded is an error.
     pub async fn get<R: Record>(&self, key: &R::Key) -> Result<Option<StoredRecord<R>>, ReadError> {
         Ok(self.get_all(key).await?.pop())

@@ -126,7 +126,7 @@ async fn an_undecodable_upload_or_key_is_an_error_and_is_left_out_of_listings() 
 
     let key = "KPAAAAAAAAAAAAAAAAAA";
     damage(&gateway, &format!("access/keys/{key}")).await;
-    assert!(gateway.node.services.keys.caller(&key.parse().unwrap()).await.is_err());
+    assert!(gateway.node.services.keys.authenticator.caller(&key.parse().unwrap()).await.is_err());
     assert_eq!(gateway.get("/v1/keys").await.status, 200);
     assert_eq!(ask(&gateway, &format!("DELETE /v1/keys/{key}"), &[], "").await.status, 204);
 }

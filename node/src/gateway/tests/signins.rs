@@ -130,7 +130,7 @@ async fn a_link_with_a_password_opens_only_with_it_and_limits_guessing() {
         );
     }
     let (id, secret) = link.split_once('.').unwrap();
-    let signs_for_s3 = gateway.node.services.keys.secret(&id.parse().unwrap()).await.unwrap();
+    let signs_for_s3 = gateway.node.services.keys.authenticator.secret(&id.parse().unwrap()).await.unwrap();
     assert_ne!(signs_for_s3.unwrap(), secret);
     assert_eq!(unlock(&gateway, &format!("{id}.0"), "sésame").await.problem(), p(401, "unauthorized"));
 

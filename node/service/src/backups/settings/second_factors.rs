@@ -31,7 +31,7 @@ impl Backups {
             match records.remove(&user.id) {
                 Some(SecondFactorRecord(Some(factor))) => {
                     user.password = user.password.map(password_mark::add);
-                    let seed = self.keys.open_seed(&factor).await?;
+                    let seed = self.keys.second_factors.open_seed(&factor).await?;
                     saved.insert(user.id.clone(), SavedFactor { factor, seed });
                 }
                 Some(SecondFactorRecord(None)) => user.password = user.password.map(password_mark::remove),
@@ -48,8 +48,8 @@ impl Backups {
             let Some(saved) = factors.get(&user.id) else { continue };
             if self.records.get::<SecondFactorRecord>(&user.id).await?.is_none() {
                 let mut factor = saved.factor.clone();
-                factor.sealed_seed = self.keys.seal(&saved.seed.0).await?;
-                self.keys.create_factor_record(user, SecondFactorRecord(Some(factor))).await?;
+                factor.sealed_seed = self.keys.secrets.seal(&saved.seed.0).await?;
+                self.keys.second_factors.create_factor_record(user, SecondFactorRecord(Some(factor))).await?;
             }
         }
         Ok(())

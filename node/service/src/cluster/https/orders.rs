@@ -74,7 +74,7 @@ impl Orders {
 
     /// Fetches the CA's renewal information, and moves the renewal if that asks for it.
     async fn poll(&mut self, site: &Site, issued: &IssuedCertificate) -> Result<()> {
-        let pem = self.https.keys.unseal(&issued.sealed).await?;
+        let pem = self.https.secrets.unseal(&issued.sealed).await?;
         let authority = Authority::new(site)?;
         let RenewalInfo { window, explanation, retry_at } = match authority.renewal_info(site, &pem).await {
             Ok(Some(info)) => info,
@@ -157,7 +157,7 @@ impl Orders {
         let issued = IssuedCertificate {
             name,
             directory,
-            sealed: self.https.keys.seal(pem.as_bytes()).await?,
+            sealed: self.https.secrets.seal(pem.as_bytes()).await?,
             from,
             until,
             by: self.https.handles.me,
@@ -175,27 +175,27 @@ impl Orders {
 
     /// Decrypts what earlier attempts have stored.
     async fn previous(&self, renewal: &Renewal, current: Option<&IssuedCertificate>) -> Result<Previous> {
-        let keys = &self.https.keys;
+        let secrets = &self.https.secrets;
         let mut previous = Previous::default();
         if let Some(sealed) = &renewal.account {
-            previous.account = Some(keys.unseal(sealed).await?);
+            previous.account = Some(secrets.unseal(sealed).await?);
         }
         if let Some(FinalizedOrder { url, sealed_key, .. }) = &renewal.finalized {
-            let key = String::from_utf8(keys.unseal(sealed_key).await?)?;
+            let key = String::from_utf8(secrets.unseal(sealed_key).await?)?;
             previous.order = Some(KeyedOrder { url: url.clone(), key });
         }
         if let Some(issued) = current {
-            previous.certificate = Some(keys.unseal(&issued.sealed).await?);
+            previous.certificate = Some(secrets.unseal(&issued.sealed).await?);
         }
         Ok(previous)
     }
 
     async fn store(&self, id: u64, step: Step) -> Result<()> {
-        let keys = &self.https.keys;
+        let secrets = &self.https.secrets;
         match step {
             Step::Account(mut account) => {
                 if let Some(account) = &mut account {
-                    *account = keys.seal(account).await?;
+                    *account = secrets.seal(account).await?;
                 }
                 self.edit_order(id, move |renewal| renewal.account.clone_from(&account)).await
             }
@@ -204,7 +204,7 @@ impl Orders {
             }
             Step::Finalize(KeyedOrder { url, key }) => {
                 let order =
-                    FinalizedOrder { url, sealed_key: keys.seal(key.as_bytes()).await?, at: wall_clock() };
+                    FinalizedOrder { url, sealed_key: secrets.seal(key.as_bytes()).await?, at: wall_clock() };
                 self.edit_order(id, move |renewal| renewal.finalized = Some(order.clone())).await
             }
         }

@@ -2,6 +2,8 @@
 
 mod welcomes;
 
+use std::sync::Arc;
+
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_api::FolderRole;
@@ -14,12 +16,32 @@ use kepler_types::level;
 use kepler_types::name::Name;
 use tracing::{info, warn};
 
-use super::Keys;
+use super::authenticator::Authenticator;
 use super::crypto::Purpose;
-use super::users::unknown;
+use super::folders::SharedFolders;
+use super::key_records::KeyRecords;
+use super::known::KnownKeys;
+use super::links::Links;
+use super::secrets::Secrets;
+use super::users::{Users, unknown};
+use crate::storage::{Names, Procedures, Records};
 use crate::{AdminError, WriteError, random};
 
-impl Keys {
+/// The changes of a user that also concern their folders and keys.
+pub(crate) struct Accounts {
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) users: Arc<Users>,
+    pub(super) shared_folders: Arc<SharedFolders>,
+    pub(super) links: Arc<Links>,
+    pub(super) authenticator: Arc<Authenticator>,
+}
+
+impl Accounts {
     /// A new user that is checked and not stored yet.
     pub(crate) async fn draft_user(&self, new: api::NewUser) -> Result<User, AdminError> {
         let home = new.home.map_or_else(|| new.name.to_string(), |home| home.to_string());
@@ -38,14 +60,14 @@ impl Keys {
         };
         user.check().map_err(WriteError::from)?;
         self.names.requires(level::USERS).await?;
-        self.user(&user.name).await?.map_or(Ok(user), |other| Err(taken(&other.name)))
+        self.users.user(&user.name).await?.map_or(Ok(user), |other| Err(taken(&other.name)))
     }
 
     pub(crate) async fn add_user(&self, user: User, by: CallerId) -> Result<api::Welcome, AdminError> {
         let (id, code, expires) = self.welcome_code(Purpose::Welcome, by).await?;
         let name = user.name.clone();
         let info = user.clone().into();
-        let user = User { welcome: Some((id, expires)), ..self.join_folders(user).await? };
+        let user = User { welcome: Some((id, expires)), ..self.shared_folders.join_folders(user).await? };
         let add = move |stored: Option<User>| match stored {
             Some(stored) if stored.id == user.id => Some(stored),
             stored => stored.is_none_or(|other| other.is_removed).then(|| user.clone()),
@@ -57,25 +79,26 @@ impl Keys {
 
     /// Issues a welcome code in place of any earlier one. The password stays valid until the code is used.
     pub(crate) async fn welcome(&self, name: &UserName, by: CallerId) -> Result<api::Welcome, AdminError> {
-        let user = self.user(name).await?.ok_or_else(|| unknown(name))?;
+        let user = self.users.user(name).await?.ok_or_else(|| unknown(name))?;
         let purpose = match self.records.get::<SecondFactorRecord>(&user.id).await? {
             Some(_) => Purpose::WelcomeWithFactor,
             None => Purpose::Welcome,
         };
         let (id, code, expires) = self.welcome_code(purpose, by).await?;
         let user = self
+            .users
             .update_user(name, move |user| Some(User { welcome: Some((id.clone(), expires)), ..user }))
             .await?;
-        let person = self.with_folders(user.ok_or_else(|| unknown(name))?).await?;
+        let person = self.shared_folders.with_folders(user.ok_or_else(|| unknown(name))?).await?;
         Ok(api::Welcome { user: person.info(), code, expires })
     }
 
     /// A user whose existing folders are bound, as a change of their permissions needs them.
     pub(crate) async fn bound_person(&self, name: &UserName) -> Result<Person, AdminError> {
-        let id = self.user(name).await?.ok_or_else(|| unknown(name))?.id;
-        Box::pin(self.bind_users(|user| user.id == id)).await?;
-        let user = self.user(name).await?.ok_or_else(|| unknown(name))?;
-        Ok(self.with_folders(user).await?)
+        let id = self.users.user(name).await?.ok_or_else(|| unknown(name))?.id;
+        Box::pin(self.shared_folders.bind_users(|user| user.id == id)).await?;
+        let user = self.users.user(name).await?.ok_or_else(|| unknown(name))?;
+        Ok(self.shared_folders.with_folders(user).await?)
     }
 
     pub(crate) async fn change_user(
@@ -97,17 +120,17 @@ impl Keys {
         // The last change may have failed to revoke them, and this one could revive them.
         self.try_revoke_useless(&before.stored).await?;
         let by_name = match change.grants {
-            Some(grants) => Some(self.set_grants(before, grants).await?),
+            Some(grants) => Some(self.shared_folders.set_grants(before, grants).await?),
             None => None,
         };
         let apply = move |user: User| {
             let grants = by_name.clone().unwrap_or(user.grants);
             Some(User { grants, shares_home: change.shares_home.unwrap_or(user.shares_home), ..user })
         };
-        let user = self.update_user(name, apply).await?.ok_or_else(|| unknown(name))?;
+        let user = self.users.update_user(name, apply).await?.ok_or_else(|| unknown(name))?;
         info!(user = %name, "changed the permissions of a user");
         self.revoke_useless(&user).await;
-        Ok(self.with_folders(user).await?)
+        Ok(self.shared_folders.with_folders(user).await?)
     }
 
     /// Gives a user a role in a folder. A new home replaces their old one.
@@ -120,7 +143,7 @@ impl Keys {
         let user = &person.stored;
         // The last change may have failed to revoke them, and this one could revive them.
         self.try_revoke_useless(user).boxed().await?;
-        self.edit_member(&user.id, name, move |member| member.set_role(role)).boxed().await?;
+        self.shared_folders.edit_member(&user.id, name, move |member| member.set_role(role)).boxed().await?;
         for (folder, member) in person.folders() {
             let is_new_home = folder.exists() && folder.name() == name;
             if role == FolderRole::Home && member.is_home && !is_new_home {
@@ -128,7 +151,7 @@ impl Keys {
                 let move_out = move |folder: &mut SharedFolder| {
                     folder.members.entry(id.clone()).and_modify(|member| member.is_home = false);
                 };
-                self.update_folder(folder, move_out).await?;
+                self.shared_folders.update_folder(folder, move_out).await?;
             }
         }
         info!(user = %user.name, folder = %name, ?role, "changed the access to a folder");
@@ -152,7 +175,7 @@ impl Keys {
             }
             Some(user)
         };
-        let user = self.update_user(name, end).await?.ok_or_else(|| unknown(name))?;
+        let user = self.users.update_user(name, end).await?.ok_or_else(|| unknown(name))?;
         info!(user = %name, "signed a user out everywhere");
         self.revoke_useless(&user).await;
         Ok(())
@@ -162,11 +185,14 @@ impl Keys {
     pub(crate) async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
         let remove =
             |user: Option<User>| Some(User { is_removed: true, password: None, welcome: None, ..user? });
-        let user =
-            self.procedures.change(self.key_of(name).await?, remove).await?.ok_or_else(|| unknown(name))?;
+        let user = self
+            .procedures
+            .change(self.users.key_of(name).await?, remove)
+            .await?
+            .ok_or_else(|| unknown(name))?;
         info!(user = %name, "removed a user");
         self.revoke_useless(&user).await;
-        Ok(self.leave_folders(&user.id).await?)
+        Ok(self.shared_folders.leave_folders(&user.id).await?)
     }
 
     /// Revokes the keys that have no permission left, so that a later change does not revive them.
@@ -178,15 +204,16 @@ impl Keys {
     }
 
     async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
-        let person = self.with_folders(user.clone()).await?;
-        for key in self.keys_of(&user.id).await? {
+        let person = self.shared_folders.with_folders(user.clone()).await?;
+        for key in self.key_records.keys_of(&user.id).await? {
             if person.grants_of(&key).is_some() {
                 continue;
             }
             // A renamed shared folder takes the permission with it, and its links must stay listed.
-            let stays_listed = !user.is_removed && Box::pin(self.keep_as_ended(&key)).await.unwrap_or(false);
+            let stays_listed =
+                !user.is_removed && Box::pin(self.links.keep_as_ended(&key)).await.unwrap_or(false);
             if !stays_listed {
-                self.revoke_key(&key.id, None).await?;
+                self.key_records.revoke_key(&key.id, None).await?;
             }
         }
         Ok(())

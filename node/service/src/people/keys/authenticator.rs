@@ -7,25 +7,45 @@
 mod link_passwords;
 mod refusals;
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 use kepler_api::ChosenId;
 use kepler_records::keys::KeyAlias;
 use kepler_records::keys::temporary::read_only;
+use kepler_store::Store;
 use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Owner, Right};
 use kepler_types::key_records::RestoredSecret;
 
-use super::Keys;
-use super::known::ChosenKey;
+use super::folders::SharedFolders;
+use super::key_records::KeyRecords;
+use super::known::{ChosenKey, KnownKeys};
+use super::links::Links;
+use super::passwords::Passwords;
+use super::secrets::Secrets;
 use crate::ReadError;
+use crate::storage::Records;
 
-impl Keys {
+/// Identifies callers for the gateways.
+pub struct Authenticator {
+    pub(super) store: Store,
+    pub(super) records: Records,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) passwords: Arc<Passwords>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) shared_folders: Arc<SharedFolders>,
+    pub(super) links: Arc<Links>,
+}
+
+impl Authenticator {
     /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
     pub fn secret<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<String>, ReadError>> {
         Box::pin(async move {
-            if let Some(held) = self.current_temporary_key(id).await? {
+            if let Some(held) = self.key_records.current_temporary_key(id).await? {
                 return Ok(Some(held.secret));
             }
-            let Some(master) = self.master_secret().await? else { return Ok(None) };
+            let Some(master) = self.secrets.master_secret().await? else { return Ok(None) };
             let now = self.store.now();
             if let Some(known) = self.known.key_secret(id, now) {
                 return Ok(Some(known));
@@ -33,7 +53,7 @@ impl Keys {
             // A local read, because the caller has proved nothing yet.
             let secret = match self.records.get_local::<RestoredSecret>(id).await? {
                 Some(restored) => {
-                    String::from_utf8_lossy(&self.unseal(&restored.value.0).await?).into_owned()
+                    String::from_utf8_lossy(&self.secrets.unseal(&restored.value.0).await?).into_owned()
                 }
                 None => master.of(id),
             };
@@ -60,7 +80,7 @@ impl Keys {
     }
 
     pub(crate) async fn open_alias(&self, alias: KeyAlias) -> Result<ChosenKey, ReadError> {
-        let secret = String::from_utf8_lossy(&self.unseal(&alias.sealed_secret).await?).into_owned();
+        let secret = String::from_utf8_lossy(&self.secrets.unseal(&alias.sealed_secret).await?).into_owned();
         Ok(ChosenKey { id: alias.key, secret })
     }
 
@@ -71,7 +91,7 @@ impl Keys {
             return Ok(known);
         }
         if id.kind() == KeyKind::Link {
-            self.bind_stored(id).await;
+            self.links.bind_stored(id).await;
         }
         let key = self.key(id).await?;
         let caller = key.as_ref().map(Key::caller);
@@ -107,9 +127,9 @@ impl Keys {
     /// The `grants` of a user's key are those that it has now.
     pub(crate) fn key<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Key>, ReadError>> {
         Box::pin(async move {
-            let is_temporary = self.temporary_key(id).is_some();
-            let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-            let key = self.in_force(Box::pin(self.with_selection(key)).await?).await?;
+            let is_temporary = self.key_records.temporary_key(id).is_some();
+            let Some(key) = self.key_records.valid_key(id).await? else { return Ok(None) };
+            let key = self.in_force(Box::pin(self.links.with_selection(key)).await?).await?;
             if is_temporary {
                 return Ok(key.map(|key| Key { grants: read_only(key.grants), ..key }));
             }
@@ -120,13 +140,15 @@ impl Keys {
     /// A key with the grants that it has now, unless it has ended with its user, its creator or its target.
     pub(super) async fn in_force(&self, mut key: Key) -> Result<Option<Key>, ReadError> {
         if let Some(owner) = &key.owner {
-            let Some(person) = self.person(owner).await? else { return Ok(None) };
+            let Some(person) = self.shared_folders.person(owner).await? else { return Ok(None) };
             let Some(grants) = person.grants_of(&key) else { return Ok(None) };
             key.grants = grants;
             key.owner = Some(Owner { epoch: person.user.epoch, ..owner.clone() });
         }
         let is_useful = key.is_device() || !key.grants.is_empty();
-        Ok((is_useful && self.has_valid_creators(&key).await? && self.has_targets(&key).await?)
+        Ok((is_useful
+            && self.key_records.has_valid_creators(&key).await?
+            && self.links.has_targets(&key).await?)
             .then_some(key))
     }
 

@@ -2,13 +2,14 @@
 
 mod memberships;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::sharing::SharedFolder;
-use kepler_store::Select;
+use kepler_store::{Select, Store};
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::EncodedRecord;
@@ -16,7 +17,10 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use tracing::info;
 
-use super::Keys;
+use super::key_records::KeyRecords;
+use super::known::KnownKeys;
+use super::users::Users;
+use crate::storage::{Names, Procedures, Records};
 use crate::{ReadError, WriteError};
 
 /// How long the record of a deleted or unshared folder is kept.
@@ -25,7 +29,18 @@ const UNUSED_KEPT: Duration = Duration::from_secs(90 * 86_400);
 /// The past versions of a folder's name among which its marker is looked for.
 const MARKERS_SEARCHED: usize = 64;
 
-impl Keys {
+/// Homes and shared folders, with their members.
+pub(crate) struct SharedFolders {
+    pub(super) store: Store,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) users: Arc<Users>,
+}
+
+impl SharedFolders {
     /// The records in this node's catalog that `is_wanted` accepts. Those whose markers are gone are marked as deleted.
     pub(crate) async fn shared_folders(
         &self,
@@ -151,7 +166,7 @@ impl Keys {
         let mut result = Ok(());
         for stored in self.records.scan::<SharedFolder>().await?.records {
             let folder = &stored.value;
-            if !self.looks_after::<SharedFolder>(&folder.id) {
+            if !self.records.looks_after::<SharedFolder>(&folder.id) {
                 continue;
             }
             if folder.is_in_use() {
@@ -235,7 +250,7 @@ impl Keys {
 
     /// The identity of a folder's marker, which is written if there is none.
     async fn ensure_marker(&self, name: &Name) -> Result<Dot, WriteError> {
-        Box::pin(self.track_files()).await?;
+        Box::pin(self.key_records.track_files()).await?;
         match self.names.head(name).await {
             Err(ReadError::NotFound(_)) => {}
             head => return Ok(head?.file()),

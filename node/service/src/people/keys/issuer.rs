@@ -3,18 +3,27 @@
 mod aliases;
 mod shares;
 
+use std::sync::Arc;
+
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
+use kepler_store::Store;
 use kepler_types::access::{CallerId, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right};
 use kepler_types::key_records::{RestoredSecret, Revocation};
 use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
 use tracing::info;
 
-use super::Keys;
+use super::authenticator::Authenticator;
 use super::crypto::Purpose;
-use crate::{ReadError, WriteError, random};
+use super::key_records::KeyRecords;
+use super::known::KnownKeys;
+use super::links::Links;
+use super::passwords::Passwords;
+use super::secrets::Secrets;
+use crate::storage::{Names, Procedures, Records};
+use crate::{Limits, ReadError, WriteError, random};
 
 /// Only admins create keys once the cluster has this many.
 const MAX_KEYS: u64 = 10_000;
@@ -30,14 +39,29 @@ pub(crate) struct Maker {
     pub is_home_only: bool,
 }
 
-impl Keys {
+/// Creates keys. `GuardedServices` has checked that their maker may do so.
+pub(crate) struct KeyIssuer {
+    pub(super) store: Store,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) limits: Limits,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) passwords: Arc<Passwords>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) links: Arc<Links>,
+    pub(super) authenticator: Arc<Authenticator>,
+}
+
+impl KeyIssuer {
     pub(crate) async fn create_key(
         &self,
         new: api::NewKey,
         maker: Maker,
     ) -> Result<api::CreatedKey, WriteError> {
         let mut key = self.draft(new, maker).await?;
-        self.bind(&mut key).await?;
+        self.links.bind(&mut key).await?;
         let created = self.with_secret(key.clone()).await?;
         self.records.put(&key.id, &key, Durability::Quorum).await?;
         self.known.forget(&key.id);
@@ -81,8 +105,8 @@ impl Keys {
     async fn with_secret(&self, key: Key) -> Result<api::CreatedKey, WriteError> {
         let secret = match (key.id.kind(), key.password) {
             (KeyKind::Public, _) => None,
-            (_, None) => Some(self.create_master_secret().await?.of(&key.id)),
-            (_, Some(_)) => Some(self.create_master_secret().await?.derive(Purpose::Locked, &key.id)),
+            (_, None) => Some(self.secrets.create_master_secret().await?.of(&key.id)),
+            (_, Some(_)) => Some(self.secrets.create_master_secret().await?.derive(Purpose::Locked, &key.id)),
         };
         Ok(api::CreatedKey { id: key.id, secret, grants: key.grants, expires: key.expires })
     }
@@ -101,11 +125,11 @@ impl Keys {
     /// Makes room for another key of a user. The device that has been unused longest gives way, so that signing in always works.
     pub(super) async fn make_room(&self, owner: &Owner) -> Result<(), WriteError> {
         let mut alike = Vec::new();
-        for key in self.keys_of(&owner.id).await? {
+        for key in self.key_records.keys_of(&owner.id).await? {
             if key.is_device() == owner.is_device
                 && self.records.get_local::<Revocation>(&key.id).await?.is_none()
             {
-                alike.push((self.last_used(&key.id).await?.unwrap_or(key.created_at), key.id));
+                alike.push((self.key_records.last_used(&key.id).await?.unwrap_or(key.created_at), key.id));
             }
         }
         if !owner.is_device {
@@ -116,7 +140,7 @@ impl Keys {
         }
         alike.sort();
         for (_, id) in alike.iter().rev().skip(self.limits.devices_of_a_user - 1) {
-            self.revoke_key(id, None).await?;
+            self.key_records.revoke_key(id, None).await?;
         }
         Ok(())
     }
@@ -134,8 +158,8 @@ impl Keys {
         let mut aliases = self.aliases().await?;
         for key in shown {
             let is_revoked = match key.has_ended(wall_clock()) {
-                true => self.is_revoked(&key.id).await?,
-                false => match self.key(&key.id).await {
+                true => self.key_records.is_revoked(&key.id).await?,
+                false => match self.authenticator.key(&key.id).await {
                     Err(
                         ReadError::Undecodable(_)
                         | ReadError::NoQuorum { .. }
@@ -145,9 +169,10 @@ impl Keys {
                 },
             };
             if !is_revoked {
-                let used = self.last_used(&key.id).await?;
+                let used = self.key_records.last_used(&key.id).await?;
                 // A link whose selection cannot be read is listed too, so that it can be revoked.
-                let selected = self.selection(&key).await.ok().flatten().map(|selection| selection.0.len());
+                let selected =
+                    self.links.selection(&key).await.ok().flatten().map(|selection| selection.0.len());
                 let access_key = aliases.remove(&key.id);
                 keys.push(api::KeyInfo { selected, access_key, ..api::KeyInfo::new(key, used) });
             }
@@ -157,8 +182,8 @@ impl Keys {
 
     /// Makes `secret` prove a key from a backup.
     pub(crate) async fn restore_secret(&self, id: &KeyId, secret: &str) -> Result<(), WriteError> {
-        if self.secret(id).await?.as_deref() != Some(secret) {
-            let sealed = RestoredSecret(self.seal(secret.as_bytes()).await?);
+        if self.authenticator.secret(id).await?.as_deref() != Some(secret) {
+            let sealed = RestoredSecret(self.secrets.seal(secret.as_bytes()).await?);
             self.records.put(id, &sealed, Durability::Quorum).await?;
             self.known.forget(id);
         }

@@ -5,11 +5,14 @@
 
 mod temporary;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
+use kepler_base::tasks::Tasks;
 use kepler_records::keys::{FormerKey, LinkSelection, TypedPassword};
+use kepler_store::Store;
 use kepler_types::access::{CallerId, Key, KeyId, KeyKind};
 use kepler_types::key_records::{Author, FileTracking, LastUse, Revocation};
 use kepler_types::record::Singleton;
@@ -17,8 +20,9 @@ use kepler_types::time::UnixMillis;
 use tracing::{info, warn};
 
 pub use self::temporary::READ_ONLY_SIGN_IN;
-use super::Keys;
-use crate::storage::Records;
+use super::known::KnownKeys;
+use super::secrets::Secrets;
+use crate::storage::{Names, Records};
 use crate::{MissingResource, ReadError, WriteError};
 
 /// How long an expired key or an ended link is still listed.
@@ -27,7 +31,17 @@ const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 /// The longest chain of keys that were created by one another.
 pub(super) const MAX_CREATORS: usize = 8;
 
-impl Keys {
+/// The stored keys with their revocations, and the temporary keys of this node.
+pub struct KeyRecords {
+    pub(super) store: Store,
+    pub(super) tasks: Tasks,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) secrets: Arc<Secrets>,
+}
+
+impl KeyRecords {
     /// A key that is neither revoked nor expired, whatever became of its creator.
     pub(super) async fn valid_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         if let Some(held) = self.current_temporary_key(id).await? {
@@ -162,6 +176,18 @@ impl Keys {
             self.records.put(&Singleton, &FileTracking, Durability::Quorum).await?;
         }
         Ok(())
+    }
+
+    /// Deletes the keys that expired long ago.
+    pub(super) async fn sweep_keys(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
+        let long_ago = listed_since();
+        for stored in self.records.scan::<Key>().await?.records {
+            if stored.value.has_ended(long_ago) && self.records.looks_after::<Key>(&stored.key) {
+                result = result.and(delete_key(&self.records, &stored.key).await);
+            }
+        }
+        result
     }
 }
 

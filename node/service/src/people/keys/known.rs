@@ -1,4 +1,5 @@
-//! A short-lived cache of keys, so that not every request reads them from the database.
+//! A short-lived cache of keys, so that not every request reads them from the database. It also holds the temporary keys,
+//! which exist only in memory, so that a reset drops both at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +9,11 @@ use kepler_api::ChosenId;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_records::keys::MasterSecrets;
+use kepler_records::keys::temporary::TemporaryKeys;
 use kepler_records::sharing::person::Person;
 use kepler_types::access::{Caller, Grant, KeyId, Owner, User};
 use kepler_types::time::{Instant, UnixMillis};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::FRESH;
 
@@ -43,6 +45,7 @@ struct KeyCaches {
     masters: Option<(Instant, Option<Arc<MasterSecrets>>)>,
     /// The generation of the master secret under which the rest was cached.
     generation: u64,
+    temporary: TemporaryKeys,
     public: Option<(Instant, Vec<Grant>)>,
     callers: LruCache<KeyId, (Instant, Option<Caller>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
@@ -61,6 +64,7 @@ impl Default for KeyCaches {
             cluster_keys: Vec::new(),
             masters: None,
             generation: 0,
+            temporary: TemporaryKeys::default(),
             public: None,
             callers: LruCache::new(MOST),
             key_secrets: LruCache::new(MOST),
@@ -109,15 +113,19 @@ impl KnownKeys {
         self.0.lock().masters = None;
     }
 
-    /// Returns whether the generation has changed, in which case all keys are forgotten.
-    pub fn enter_generation(&self, generation: u64) -> bool {
+    /// Forgets all keys if the generation has changed.
+    pub fn enter_generation(&self, generation: u64) {
         let mut known = self.0.lock();
         if known.generation == generation {
-            return false;
+            return;
         }
         let cluster_keys = std::mem::take(&mut known.cluster_keys);
         *known = KeyCaches { cluster_keys, generation, ..KeyCaches::default() };
-        true
+    }
+
+    /// The temporary keys. The guard locks the whole cache.
+    pub fn temporary(&self) -> MappedMutexGuard<'_, TemporaryKeys> {
+        MutexGuard::map(self.0.lock(), |known| &mut known.temporary)
     }
 
     pub fn key_secret(&self, id: &KeyId, now: Instant) -> Option<String> {

@@ -2,6 +2,8 @@
 //!
 //! A link is *bound* to the identity of each target ([`Version::file`]); that of a folder is its marker's. It works only
 //! while every target still has that identity. No delete or move has to know about links, so none can forget them.
+//! A link is a key, so it also ends when it expires or is revoked, and with its creator or its user's permission to share.
+//! `Authenticator::key` checks all of these.
 //!
 //! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
 //! nodes alike, and are bound once the last member is upgraded.
@@ -10,7 +12,8 @@ mod ended_links;
 mod selections;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
 use kepler_api::Durability;
@@ -24,10 +27,24 @@ use kepler_types::record::{EncodedRecord, Singleton};
 use kepler_types::version::Version;
 use tracing::{debug, info};
 
-use super::Keys;
-use crate::{ListQuery, ReadError, WriteError};
+use super::key_records::KeyRecords;
+use super::known::KnownKeys;
+use crate::storage::{Names, Procedures, Records};
+use crate::{Limits, ListQuery, ReadError, WriteError};
 
-impl Keys {
+/// The targets of share links.
+pub(crate) struct Links {
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) limits: Limits,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) key_records: Arc<KeyRecords>,
+    /// Whether the links of earlier releases have been bound.
+    pub(super) has_bound_links: AtomicBool,
+}
+
+impl Links {
     /// Whether a link's targets are still there, by this node's catalog. A majority is asked before the answer is no.
     pub(super) async fn has_targets(&self, key: &Key) -> Result<bool, ReadError> {
         for (name, file) in &key.bound() {
@@ -56,7 +73,7 @@ impl Keys {
         caller: &Caller,
         version: Option<&Version>,
     ) -> Result<bool, ReadError> {
-        let Some(key) = self.valid_key(id).await? else { return Ok(false) };
+        let Some(key) = self.key_records.valid_key(id).await? else { return Ok(false) };
         let mut targets = key.bound();
         match (self.selection(&key).await?, version) {
             (Some(selection), Some(version)) => targets.extend(selection.covering(&version.name)),
@@ -81,7 +98,7 @@ impl Keys {
         if !key.needs_binding() || !self.can_bind().await? {
             return Ok(());
         }
-        self.track_files().await?;
+        self.key_records.track_files().await?;
         let unbound: Vec<Name> = key.unbound().collect();
         let targets = key.targets.get_or_insert_with(BTreeMap::new);
         for name in unbound {
@@ -130,12 +147,12 @@ impl Keys {
         Ok(links
             .into_iter()
             .map(|stored| stored.value)
-            .filter(|link| self.looks_after::<Key>(&link.id))
+            .filter(|link| self.records.looks_after::<Key>(&link.id))
             .collect())
     }
 
     async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {
-        if self.is_revoked(&link.id).await? {
+        if self.key_records.is_revoked(&link.id).await? {
             return Ok(());
         }
         if self.has_lost_selection(link).await? {
@@ -166,7 +183,7 @@ impl Keys {
             && link.targets.is_some()
             && link.unbound().any(|name| caller.may(Right::Read, &name))
         {
-            return self.revoke_key(id, None).await;
+            return self.key_records.revoke_key(id, None).await;
         }
         if link != stored.value {
             self.procedures.run(bind_link(id.clone(), link.targets.unwrap_or_default()), None).await?;
@@ -174,7 +191,7 @@ impl Keys {
         Ok(())
     }
 
-    /// Revokes a link, and keeps its records for the list of [ended links](super::ended_links).
+    /// Revokes a link, and keeps its records for the list of [ended links](ended_links).
     async fn end_link(&self, id: &KeyId) -> Result<(), WriteError> {
         info!(key = %id, "ending a link whose file or folder was moved or deleted");
         self.records.put(id, &Revocation, Durability::Quorum).await?;

@@ -1,19 +1,37 @@
 //! The steps of a reset that concern keys and users. Each can be repeated.
 
+use std::sync::Arc;
+
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{Durability, NewKey};
 use kepler_records::keys::KeyAlias;
 use kepler_types::access::{CallerId, Key, KeyId, Owner, Right, User};
 use kepler_types::key_records::{RestoredSecret, Revocation, SignIn};
 
-use super::issuer::Maker;
+use super::FRESH;
+use super::folders::SharedFolders;
+use super::issuer::{KeyIssuer, Maker};
 use super::key_records::delete_key;
-use super::{FRESH, Keys};
+use super::known::KnownKeys;
+use super::secrets::Secrets;
+use super::users::Users;
+use crate::storage::{Procedures, Records};
 use crate::{WriteError, random};
 
 const CONCURRENT_REVOCATIONS: usize = 16;
 
-impl Keys {
+/// Ends all credentials after a theft.
+pub(crate) struct KeyReset {
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) users: Arc<Users>,
+    pub(super) shared_folders: Arc<SharedFolders>,
+    pub(super) issuer: Arc<KeyIssuer>,
+}
+
+impl KeyReset {
     /// Waits until the running members have dropped what they had cached.
     pub(crate) async fn outlast_caches(&self) {
         tokio::time::sleep(2 * FRESH).await;
@@ -21,13 +39,13 @@ impl Keys {
 
     /// Signs all users out, ends their welcome links, and removes the passwords of admins.
     pub(crate) async fn sign_out_everyone(&self) -> Result<(), WriteError> {
-        for person in self.people().await? {
+        for person in self.shared_folders.people().await? {
             let is_admin = person.caller().may_all(Right::Admin, "");
             let end = move |user: User| {
                 let password = if is_admin { None } else { user.password };
                 Some(User { epoch: user.epoch + 1, kept: None, welcome: None, password, ..user })
             };
-            self.update_user(&person.user.name, end).await?;
+            self.users.update_user(&person.user.name, end).await?;
         }
         Ok(())
     }
@@ -58,7 +76,7 @@ impl Keys {
         }
         // An alias stays, or `S3_ACCESS_KEY` would create its key again.
         for alias in self.records.scan::<KeyAlias>().await?.records {
-            let unknown = self.seal(hex::encode(random::bytes::<32>()?).as_bytes()).await?;
+            let unknown = self.secrets.seal(hex::encode(random::bytes::<32>()?).as_bytes()).await?;
             let erase =
                 move |stored: Option<KeyAlias>| Some(KeyAlias { sealed_secret: unknown.clone(), ..stored? });
             self.procedures.change(alias.key, erase).await?;
@@ -75,12 +93,13 @@ impl Keys {
             is_home_only: old.id.is_home_only(),
         };
         if let Some(owner) = old.owner {
-            let user = self.user(&owner.name).await?;
+            let user = self.users.user(&owner.name).await?;
             let user = user.ok_or_else(|| WriteError::Denied(format!("{} was removed", owner.name)))?;
             maker.id = CallerId::Key(owner.id.clone());
             maker.owner = Some(Owner { epoch: user.epoch, ..owner });
         }
         let key = self
+            .issuer
             .create_key(NewKey { name: old.name, grants: old.grants, ..NewKey::default() }, maker)
             .await?;
         Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))

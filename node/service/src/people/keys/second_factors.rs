@@ -1,6 +1,7 @@
 //! Turns second factors on and off, and checks their codes; see [`kepler_records::second_factor`].
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kepler_api as api;
 use kepler_api::Durability;
@@ -18,9 +19,10 @@ use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-use super::Keys;
 use super::passwords::{PasswordError, SecondFactorError};
-use super::users::unknown;
+use super::secrets::Secrets;
+use super::users::{Users, unknown};
+use crate::storage::{Names, Procedures, Records};
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// The outcomes that a node without a majority cannot store. Each user has one entry, which continues a stored version.
@@ -46,7 +48,17 @@ impl UnstoredAttempts {
     }
 }
 
-impl Keys {
+/// The authenticator apps and recovery codes of users.
+pub(crate) struct SecondFactors {
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) users: Arc<Users>,
+    pub(super) unstored_attempts: UnstoredAttempts,
+}
+
+impl SecondFactors {
     pub(crate) async fn second_factor_info(
         &self,
         name: UserName,
@@ -71,7 +83,7 @@ impl Keys {
         new: api::NewSecondFactor,
     ) -> Result<api::RecoveryCodes, PasswordError> {
         let seed = Seed::from_base32(&new.secret).ok_or(SecondFactorError::MalformedSeed)?;
-        let user = self.verify_on_device(device, name, &new.password).await?;
+        let user = self.users.verify_on_device(device, name, &new.password).await?;
         let now = wall_clock();
         let step = match seed.evidence(&new.otp, now) {
             CodeEvidence::CurrentStep(step) => step,
@@ -82,7 +94,7 @@ impl Keys {
             codes.push(recovery_code(random::bytes()?));
         }
         self.create_factor_record(&user, SecondFactorRecord(None)).await?;
-        let factor = SecondFactor::new(self.seal(&seed.0).await?, &codes, step, now);
+        let factor = SecondFactor::new(self.secrets.seal(&seed.0).await?, &codes, step, now);
         let enable = move |stored: Option<SecondFactorRecord>| {
             let current = stored?.0.unwrap_or_else(|| factor.clone());
             let is_own = current.sealed_seed == factor.sealed_seed;
@@ -99,7 +111,7 @@ impl Keys {
         name: &UserName,
         proof: api::SecondFactorProof,
     ) -> Result<(), PasswordError> {
-        let user = self.verify_on_device(device, name, &proof.password).await?;
+        let user = self.users.verify_on_device(device, name, &proof.password).await?;
         self.check_second_factor(&user, Some(&proof.otp), false).await?;
         self.clear_second_factor(user.id).await?;
         info!(user = %name, "turned a second factor off");
@@ -112,7 +124,7 @@ impl Keys {
         name: &UserName,
         admin: Option<KeyId>,
     ) -> Result<(), AdminError> {
-        let user = self.user(name).await?.ok_or_else(|| unknown(name))?;
+        let user = self.users.user(name).await?.ok_or_else(|| unknown(name))?;
         if admin.as_ref() == Some(&user.id) {
             let why = "turn your own second factor off with your password and a code, or remove it with the API token";
             return Err(WriteError::Denied(why.to_owned()).into());
@@ -127,7 +139,7 @@ impl Keys {
         if self.names.catch_up().await? != Consistency::Majority {
             return Err(self.names.no_quorum().into());
         }
-        let users = self.users().await?;
+        let users = self.users.users().await?;
         let mut names = Vec::new();
         for stored in self.records.scan::<SecondFactorRecord>().await?.records {
             if stored.value.0.is_some()
@@ -156,11 +168,11 @@ impl Keys {
             // An earlier release would accept an open welcome code.
             (user.id == id).then_some(User { password, welcome: None, ..user })
         };
-        self.update_user(&user.name, mark).await.map(drop)
+        self.users.update_user(&user.name, mark).await.map(drop)
     }
 
     pub(crate) async fn open_seed(&self, factor: &SecondFactor) -> Result<Seed, ReadError> {
-        let bytes = self.unseal(&factor.sealed_seed).await?;
+        let bytes = self.secrets.unseal(&factor.sealed_seed).await?;
         let damaged =
             |_| ReadError::Store(anyhow::anyhow!("the seed of a second factor has the wrong length"));
         bytes.try_into().map(Seed).map_err(damaged)

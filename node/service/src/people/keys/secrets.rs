@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use kepler_base::config::ClusterKey;
 use kepler_records::keys::MasterSecrets;
-use kepler_records::keys::temporary::TemporaryKeys;
+use kepler_store::Store;
 use kepler_types::key_records::SealedSecret;
 use kepler_types::record::Singleton;
 use tracing::info;
 
-use super::Keys;
 use super::crypto::{self, Secret, open_masters, seal_masters};
+use super::known::KnownKeys;
+use crate::storage::{Names, Procedures, Records};
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// What health says while the master secret is not encrypted with the first cluster key.
@@ -24,7 +25,16 @@ const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypte
 const UNFINISHED_RESET: &str = "a reset of the keys has not finished, so some old credentials may still work: unless it is \
  running, repeat `kepler key reset` with the API token";
 
-impl Keys {
+/// The master secret, and the secrets that it encrypts.
+pub struct Secrets {
+    pub(super) store: Store,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) known: Arc<KnownKeys>,
+}
+
+impl Secrets {
     /// A warning for health, if all keys could stop working or a reset was interrupted.
     pub(crate) async fn at_risk(&self) -> Option<&'static str> {
         let sealed = self.records.get_local::<SealedSecret>(&Singleton).await.ok()??;
@@ -75,7 +85,7 @@ impl Keys {
     pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
         let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
         if let Some((masters, false)) = open_masters(&sealed.value, &self.known.cluster_keys())
-            && self.looks_after::<SealedSecret>(&Singleton)
+            && self.records.looks_after::<SealedSecret>(&Singleton)
             && self.swap_masters(sealed.value, &masters).await?
         {
             info!("re-encrypted the master secret with the first CLUSTER_KEY");
@@ -144,10 +154,7 @@ impl Keys {
     /// Decrypts the record. After a reset, it drops the caches and the temporary keys.
     fn adopt(&self, sealed: &SealedSecret) -> Result<MasterSecrets, ReadError> {
         let masters = self.opened(sealed)?;
-        let mut temporary = self.temporary.lock();
-        if self.known.enter_generation(masters.generation) {
-            *temporary = TemporaryKeys::default();
-        }
+        self.known.enter_generation(masters.generation);
         Ok(masters)
     }
 

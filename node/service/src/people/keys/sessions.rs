@@ -3,6 +3,7 @@
 mod setup_keys;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -16,13 +17,34 @@ use kepler_types::access::{
 };
 use tracing::{info, warn};
 
-use super::Keys;
+use super::accounts::Accounts;
+use super::authenticator::Authenticator;
 use super::crypto::Purpose;
-use super::issuer::Maker;
-use super::passwords::PasswordError;
+use super::issuer::{KeyIssuer, Maker};
+use super::key_records::KeyRecords;
+use super::passwords::{PasswordError, Passwords};
+use super::second_factors::SecondFactors;
+use super::secrets::Secrets;
+use super::users::Users;
 use crate::WriteError;
+use crate::storage::{Names, Procedures, Records};
 
-impl Keys {
+/// Sign-ins by password.
+pub struct Sessions {
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) passwords: Arc<Passwords>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) users: Arc<Users>,
+    pub(super) second_factors: Arc<SecondFactors>,
+    pub(super) authenticator: Arc<Authenticator>,
+    pub(super) issuer: Arc<KeyIssuer>,
+    pub(super) accounts: Arc<Accounts>,
+}
+
+impl Sessions {
     /// Checks a password, or sets it by a welcome code. Either needs `otp` if the user has a second factor.
     /// Returns the token of a new device key.
     pub fn sign_in(
@@ -35,18 +57,19 @@ impl Keys {
     ) -> BoxFuture<'_, Result<String, PasswordError>> {
         Box::pin(async move {
             let name: UserName = new.user.parse().map_err(|_| PasswordError::WrongUserOrPassword)?;
-            let is_alone = new.code.is_none() && self.signs_in_alone(is_at_home).await?;
-            let lookup = if is_alone { self.local_user(&name).boxed() } else { self.user(&name).boxed() };
+            let is_alone = new.code.is_none() && self.key_records.signs_in_alone(is_at_home).await?;
+            let lookup =
+                if is_alone { self.users.local_user(&name).boxed() } else { self.users.user(&name).boxed() };
             let user = match &new.code {
                 Some(code) => self.spend_welcome(&name, code, &new.password, otp.as_deref()).boxed().await?,
                 None => {
                     let budgets = Budget::of_sign_in(&name, client, is_at_home);
-                    let Some(user) = self.verify(lookup, &new.password, &budgets).await? else {
+                    let Some(user) = self.users.verify(lookup, &new.password, &budgets).await? else {
                         // The name is not logged: people type their password there.
                         info!(%client, "refused a wrong name or password");
                         return Err(PasswordError::WrongUserOrPassword);
                     };
-                    self.check_second_factor(&user, otp.as_deref(), is_alone).boxed().await?;
+                    self.second_factors.check_second_factor(&user, otp.as_deref(), is_alone).boxed().await?;
                     user
                 }
             };
@@ -56,12 +79,12 @@ impl Keys {
             let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
             let device = api::NewKey { name, ..api::NewKey::default() };
             if is_alone {
-                return Ok(self.add_temporary(self.draft(device, maker).await?, None)?);
+                return Ok(self.key_records.add_temporary(self.issuer.draft(device, maker).await?, None)?);
             }
-            self.make_room(&owner).await?;
-            let key = self.create_key(device, maker).await?;
+            self.issuer.make_room(&owner).await?;
+            let key = self.issuer.create_key(device, maker).await?;
             // The device is signed in all the same, and is asked for the password when it purges.
-            if let Err(error) = self.note_password(&key.id).await {
+            if let Err(error) = self.users.note_password(&key.id).await {
                 warn!(%error, key = %key.id, "could not record that a password was typed");
             }
             if let Err(error) = self.end_setup_keys().boxed().await {
@@ -78,12 +101,13 @@ impl Keys {
         name: &UserName,
         change: api::PasswordChange,
     ) -> Result<(), PasswordError> {
-        let old = self.verify_on_device(device, name, &change.current).await?.password;
+        let old = self.users.verify_on_device(device, name, &change.current).await?.password;
         check_length(&change.new)?;
         let new = self.hash_new(&change.new, old.is_some_and(password_mark::is_on)).await?;
         let kept = change.sign_out_others.then(|| device.clone());
-        let user = self.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
-        self.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;
+        let user =
+            self.users.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
+        self.accounts.revoke_useless(&user.ok_or(PasswordError::Wrong)?).await;
         info!(user = %name, "changed a password");
         Ok(())
     }
@@ -95,27 +119,27 @@ impl Keys {
         password: &str,
         otp: Option<&str>,
     ) -> Result<User, PasswordError> {
-        let master = self.master_secret().await?.ok_or(PasswordError::UnknownCode)?;
+        let master = self.secrets.master_secret().await?.ok_or(PasswordError::UnknownCode)?;
         let purposes = [Purpose::Welcome, Purpose::WelcomeWithFactor];
         let code = purposes.into_iter().find_map(|purpose| master.read_code(purpose, code));
         let code = code.ok_or(PasswordError::UnknownCode)?;
         // Checked first, so that an old code costs no hash.
-        if !self.is_welcome(name, &code).await? {
+        if !self.accounts.is_welcome(name, &code).await? {
             return Err(PasswordError::UnknownCode);
         }
         check_length(password)?;
-        let user = self.user(name).await?.ok_or(PasswordError::UnknownCode)?;
+        let user = self.users.user(name).await?.ok_or(PasswordError::UnknownCode)?;
         let factor = self.records.get::<SecondFactorRecord>(&user.id).await?;
         let is_marked = factor.is_some();
         if let Some(factor) = factor {
-            self.check_code(name, factor, otp, false).await?;
+            self.second_factors.check_code(name, factor, otp, false).await?;
         }
         let hash = self.hash_new(password, is_marked).await?;
         // The issuer may have been removed while the hash waited for its turn.
-        if !self.is_welcome(name, &code).await? {
+        if !self.accounts.is_welcome(name, &code).await? {
             return Err(PasswordError::UnknownCode);
         }
-        let user = self.update_user(name, move |user| user.welcomed(&code, hash, wall_clock())).await?;
+        let user = self.users.update_user(name, move |user| user.welcomed(&code, hash, wall_clock())).await?;
         user.inspect(|_| info!(user = %name, "set a password by a welcome link"))
             .ok_or(PasswordError::UnknownCode)
     }

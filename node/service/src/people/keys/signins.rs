@@ -3,6 +3,7 @@
 //! The key waits in a record until the code is redeemed. Redeeming deletes that record by a conditional write, so of all
 //! attempts on all nodes at most one gets the key.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api as api;
@@ -14,10 +15,13 @@ use kepler_types::key_records::SignIn;
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use super::Keys;
+use super::authenticator::Authenticator;
 use super::crypto::Purpose;
-use super::issuer::Maker;
-use super::key_records::MAX_CREATORS;
+use super::issuer::{KeyIssuer, Maker};
+use super::key_records::{KeyRecords, MAX_CREATORS};
+use super::known::KnownKeys;
+use super::secrets::Secrets;
+use crate::storage::{Names, Procedures, Records};
 use crate::{ReadError, WriteError};
 
 const LIFETIME: Duration = Duration::from_secs(600);
@@ -50,8 +54,20 @@ impl From<ReadError> for SignInError {
     }
 }
 
-impl Keys {
-    /// Issues a code for a new key, which is a temporary one if the node [`is_alone`](Keys::signs_in_alone).
+/// Sign-ins by one-time code.
+pub struct SignInCodes {
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) known: Arc<KnownKeys>,
+    pub(super) secrets: Arc<Secrets>,
+    pub(super) key_records: Arc<KeyRecords>,
+    pub(super) authenticator: Arc<Authenticator>,
+    pub(super) issuer: Arc<KeyIssuer>,
+}
+
+impl SignInCodes {
+    /// Issues a code for a new key, which is a temporary one if the node [`is_alone`](KeyRecords::signs_in_alone).
     pub(crate) async fn create_sign_in(
         &self,
         new: api::NewKey,
@@ -59,9 +75,9 @@ impl Keys {
         issuer: CallerId,
         is_alone: bool,
     ) -> Result<api::CreatedSignIn, SignInError> {
-        let key = self.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
+        let key = self.issuer.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
         let by = key.made_by.clone();
-        if !self.has_valid_creators(&key).await? {
+        if !self.key_records.has_valid_creators(&key).await? {
             let why = format!(
                 "{by} is the last of {MAX_CREATORS} keys that created one another: use an earlier one"
             );
@@ -70,16 +86,16 @@ impl Keys {
         let now = wall_clock();
         let expires = UnixMillis(now.0 + LIFETIME.as_millis() as u64);
         if is_alone {
-            return Ok(self.create_temporary_code(key, expires, issuer)?);
+            return Ok(self.key_records.create_temporary_code(key, expires, issuer)?);
         }
-        self.check_room().await?;
+        self.issuer.check_room().await?;
         let stored = self.records.scan::<SignIn>().await?.records;
         let open = stored.iter().filter(|open| open.value.key.made_by == by && open.value.expires > now);
         if open.count() >= MAX_OPEN {
             return Err(SignInError::TooMany);
         }
         let id = key.id.clone();
-        let code = self.create_master_secret().await?.code(Purpose::SignIn, &id);
+        let code = self.secrets.create_master_secret().await?.code(Purpose::SignIn, &id);
         if issuer != by {
             self.records.put(&id, &SignInIssuer(issuer), Durability::Quorum).await?;
         }
@@ -92,22 +108,22 @@ impl Keys {
         if is_at_home && let Some(token) = self.redeem_temporary_code(code).await? {
             return Ok(token);
         }
-        let master = self.master_secret().await?.ok_or(SignInError::Invalid)?;
+        let master = self.secrets.master_secret().await?.ok_or(SignInError::Invalid)?;
         let id = master.read_code(Purpose::SignIn, code).ok_or(SignInError::Invalid)?;
         let stored = self.records.get::<SignIn>(&id).await?.ok_or(SignInError::Invalid)?;
         let SignIn { key, expires } = stored.value.clone();
         // This node may have missed the issuer's end.
         self.names.catch_up().await?;
         if let Some(issuer) = self.records.get::<SignInIssuer>(&id).await?
-            && !self.is_valid_issuer(&issuer.value.0).await?
+            && !self.authenticator.is_valid_issuer(&issuer.value.0).await?
         {
             return Err(SignInError::Invalid);
         }
-        if expires <= wall_clock() || self.in_force(key.clone()).await?.is_none() {
+        if expires <= wall_clock() || self.authenticator.in_force(key.clone()).await?.is_none() {
             return Err(SignInError::Invalid);
         }
         if let Some(owner) = &key.owner {
-            self.make_room(owner).await?;
+            self.issuer.make_room(owner).await?;
         }
         if !self.procedures.run(spend_sign_in(stored), None).await? {
             return Err(SignInError::Invalid);
@@ -123,11 +139,11 @@ impl Keys {
         id: &KeyId,
         may_cancel: impl FnOnce(&Key) -> bool,
     ) -> Result<(), SignInError> {
-        if let Some(held) = self.temporary_key(id) {
+        if let Some(held) = self.key_records.temporary_key(id) {
             if held.code.is_none() || !may_cancel(&held.key) {
                 return Err(SignInError::NotOpen);
             }
-            self.end_temporary(id);
+            self.key_records.end_temporary(id);
             return Ok(());
         }
         let stored = self.records.get::<SignIn>(id).await?;
@@ -139,13 +155,13 @@ impl Keys {
     pub(super) async fn sweep_sign_ins(&self) -> Result<(), WriteError> {
         let mut result = Ok(());
         for stored in self.records.scan::<SignIn>().await?.records {
-            if stored.value.expires <= wall_clock() && self.looks_after::<SignIn>(&stored.key) {
+            if stored.value.expires <= wall_clock() && self.records.looks_after::<SignIn>(&stored.key) {
                 result = result.and(self.records.delete::<SignIn>(&stored.key).await);
             }
         }
         for stored in self.records.scan::<SignInIssuer>().await?.records {
             // Long after its code, which a node with a late clock would otherwise accept without it.
-            if stored.age(wall_clock()) >= api::DAY && self.looks_after::<SignInIssuer>(&stored.key) {
+            if stored.age(wall_clock()) >= api::DAY && self.records.looks_after::<SignInIssuer>(&stored.key) {
                 result = result.and(self.records.delete::<SignInIssuer>(&stored.key).await);
             }
         }
@@ -154,14 +170,14 @@ impl Keys {
 
     /// Spends such a code, and returns its key's token.
     async fn redeem_temporary_code(&self, code: &str) -> Result<Option<String>, ReadError> {
-        let Some((token, issuer)) = self.take_temporary_code(code) else { return Ok(None) };
+        let Some((token, issuer)) = self.key_records.take_temporary_code(code) else { return Ok(None) };
         // A temporary issuer leaves no record of its end, and there is no majority to ask.
         if let Some(id) = issuer.key()
-            && self.temporary_key(id).is_none()
+            && self.key_records.temporary_key(id).is_none()
             && self.records.get_local::<Key>(id).await?.is_none()
         {
             return Ok(None);
         }
-        Ok(self.is_valid_issuer(&issuer).await?.then_some(token))
+        Ok(self.authenticator.is_valid_issuer(&issuer).await?.then_some(token))
     }
 }

@@ -2,20 +2,33 @@
 
 mod confirmations;
 
+use std::sync::Arc;
+
 use kepler_records::sharing::person::caseless;
+use kepler_store::Store;
 use kepler_types::access::{Owner, User, UserName};
 
-use super::Keys;
+use super::passwords::Passwords;
+use crate::storage::{Names, Procedures, Records};
 use crate::{AdminError, ReadError, WriteError};
 
-impl Keys {
+/// The stored users, without their folders and keys.
+pub(crate) struct Users {
+    pub(super) store: Store,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) passwords: Arc<Passwords>,
+}
+
+impl Users {
     pub(crate) async fn users(&self) -> Result<Vec<User>, ReadError> {
         self.names.catch_up().await?;
         let stored = self.records.scan::<User>().await?.records;
         Ok(stored.into_iter().map(|stored| stored.value).filter(|user| !user.is_removed).collect())
     }
 
-    /// The stored record of a key's owner, without the folders that [`Keys::person`] adds. It is read
+    /// The stored record of a key's owner, without the folders that `SharedFolders::person` adds. It is read
     /// from this node's catalog. A majority is asked if that is behind the key.
     pub(crate) async fn owner(&self, owner: &Owner) -> Result<Option<User>, ReadError> {
         let user = match self.records.get_local::<User>(&owner.name.key()).await? {

@@ -12,21 +12,21 @@ use kepler_types::key_records::{Revocation, WelcomeIssuer};
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use crate::people::keys::Keys;
+use super::Accounts;
 use crate::people::keys::crypto::Purpose;
 use crate::{ReadError, WriteError, random};
 
 /// How long a welcome code is valid.
 const WELCOME_FOR: Duration = Duration::from_secs(7 * 86_400);
 
-impl Keys {
+impl Accounts {
     /// Whether the code with this id can set the user's password now.
     pub(in crate::people::keys) async fn is_welcome(
         &self,
         name: &UserName,
         code: &KeyId,
     ) -> Result<bool, ReadError> {
-        let Some(user) = self.user(name).await?.filter(|user| user.awaits(code, wall_clock())) else {
+        let Some(user) = self.users.user(name).await?.filter(|user| user.awaits(code, wall_clock())) else {
             return Ok(false);
         };
         // This node may have missed the issuer's end.
@@ -37,14 +37,14 @@ impl Keys {
     /// Deletes the codes that have ended with their issuers, so that a promotion does not revive them. If an admin is about to
     /// lose that permission, codes without a recorded issuer go too.
     pub(super) async fn delete_ended_welcomes(&self, is_demotion: bool) -> Result<(), WriteError> {
-        for user in self.users().await? {
+        for user in self.users.users().await? {
             let Some((code, _)) = user.welcome.clone() else { continue };
             let has_ended = match self.records.get::<WelcomeIssuer>(&code).await? {
                 Some(_) => !self.has_valid_issuer(&user).await?,
                 None => is_demotion,
             };
             if has_ended {
-                self.update_user(&user.name, move |user| Some(user.without_welcome(&code))).await?;
+                self.users.update_user(&user.name, move |user| Some(user.without_welcome(&code))).await?;
                 info!(user = %user.name, "deleted a welcome link that ended with its issuer");
             }
         }
@@ -55,7 +55,7 @@ impl Keys {
     async fn has_valid_issuer(&self, user: &User) -> Result<bool, ReadError> {
         let Some((code, expires)) = &user.welcome else { return Ok(false) };
         if let Some(issuer) = self.records.get::<WelcomeIssuer>(code).await? {
-            return self.is_still_admin(&issuer.value.0).await;
+            return self.authenticator.is_still_admin(&issuer.value.0).await;
         }
         let issued_millis = expires.0.saturating_sub(WELCOME_FOR.as_millis() as u64);
         // Removing a user revokes their keys too.
@@ -70,7 +70,7 @@ impl Keys {
         by: CallerId,
     ) -> Result<(KeyId, String, UnixMillis), WriteError> {
         let id = KeyId::new(KeyKind::Key, random::bytes()?);
-        let code = self.create_master_secret().await?.code(purpose, &id);
+        let code = self.secrets.create_master_secret().await?.code(purpose, &id);
         // Before the user has the code, since a code without this record counts as that of an earlier release.
         self.records.put(&id, &WelcomeIssuer(by), api::Durability::Quorum).await?;
         Ok((id, code, UnixMillis(wall_clock().0 + WELCOME_FOR.as_millis() as u64)))

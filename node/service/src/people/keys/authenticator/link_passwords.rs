@@ -8,12 +8,12 @@ use kepler_records::attempts::Budget;
 use kepler_types::access::{KeyId, PasswordHash};
 use tracing::info;
 
+use super::Authenticator;
 use crate::ReadError;
-use crate::people::keys::Keys;
 use crate::people::keys::crypto::{Purpose, is_same};
 use crate::people::keys::passwords::PasswordError;
 
-impl Keys {
+impl Authenticator {
     /// Whether `secret` is the one in the address of a link with a password.
     pub async fn needs_password(&self, id: &KeyId, secret: &str) -> Result<bool, ReadError> {
         Ok(self.password_hash(id, secret).await?.is_some())
@@ -31,7 +31,7 @@ impl Keys {
     }
 
     async fn password_hash(&self, id: &KeyId, secret: &str) -> Result<Option<PasswordHash>, ReadError> {
-        let master = self.master_secret().await?;
+        let master = self.secrets.master_secret().await?;
         if !master.is_some_and(|master| is_same(&master.derive(Purpose::Locked, id), secret)) {
             return Ok(None);
         }

@@ -2,7 +2,7 @@
 
 use kepler_types::access::{Caller, CallerId, Grant, KeyKind, Right};
 
-use crate::people::keys::Keys;
+use super::Authenticator;
 
 /// The most folders that are named for one permission.
 const MAX_NAMED: usize = 5;
@@ -17,7 +17,7 @@ const VERBS: [(Right, &str); 6] = [
     (Right::Share, "share"),
 ];
 
-impl Keys {
+impl Authenticator {
     /// Says that `caller` may not do `action`, and what it may do. A link's guest learns neither its maker nor its folders.
     pub fn refusal(&self, caller: &Caller, action: &str) -> String {
         let name = self.name_of(&caller.id);

@@ -16,17 +16,17 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
 
-use crate::people::keys::Keys;
+use super::SharedFolders;
 use crate::{ReadError, WriteError};
 
 /// The names of a folder from which its age is estimated.
 const NAMES_DATED: usize = 1_000;
 
-impl Keys {
+impl SharedFolders {
     /// The owner of a key with their folders, as of a moment ago. A folder that cannot be checked gives no access, and does not
     /// lock the user out of the others.
     pub(crate) async fn person(&self, owner: &Owner) -> Result<Option<Arc<Person>>, ReadError> {
-        let Some(user) = self.owner(owner).await? else { return Ok(None) };
+        let Some(user) = self.users.owner(owner).await? else { return Ok(None) };
         let now = self.store.now();
         if let Some(known) = self.known.person(&user, now) {
             return Ok(Some(known));
@@ -69,7 +69,7 @@ impl Keys {
 
     /// All users with their folders, by name.
     pub(crate) async fn people(&self) -> Result<Vec<Person>, ReadError> {
-        let users = self.users().await?;
+        let users = self.users.users().await?;
         let folders = self.shared_folders(|_| true).boxed().await?;
         Ok(users.into_iter().map(|user| Person::new(user, &folders)).collect())
     }
@@ -84,7 +84,7 @@ impl Keys {
 
     /// Binds the folders of the users that this node looks after.
     pub(crate) async fn bind_own_users(&self) -> Result<(), WriteError> {
-        self.bind_users(|user| self.looks_after::<User>(&user.name.key())).await
+        self.bind_users(|user| self.records.looks_after::<User>(&user.name.key())).await
     }
 
     /// Binds the folders that the chosen users have by name. A missing one is bound when it is first seen: making it would show
@@ -171,7 +171,7 @@ impl Keys {
 
     /// The grants leave the user's record last, so the user has them throughout. They keep all history of these names.
     async fn bind_user(&self, user: &User) -> Result<(), WriteError> {
-        let Some(user) = self.user(&user.name).await? else { return Ok(()) };
+        let Some(user) = self.users.user(&user.name).await? else { return Ok(()) };
         if self.names.catch_up().await? != Consistency::Majority {
             return Err(self.names.no_quorum().into());
         }
@@ -195,7 +195,7 @@ impl Keys {
             user.grants.retain(|grant| names.iter().all(|name| name.as_str() != grant.on));
             Some(user)
         };
-        self.update_user(&user.name, strip).await?;
+        self.users.update_user(&user.name, strip).await?;
         info!(user = %user.name, "bound a user's permissions to their folders");
         Ok(())
     }

@@ -8,11 +8,10 @@ use kepler_api::{ChosenId, ChosenSecret, CreatedKey, NewCredentials, NewKey};
 use kepler_records::keys::KeyAlias;
 use kepler_types::access::{CallerId, Grant, Key, KeyId, MAX_NAME_CHARS};
 
-use super::Maker;
-use crate::people::keys::Keys;
+use super::{KeyIssuer, Maker};
 use crate::{AdminError, ReadError, WriteError};
 
-impl Keys {
+impl KeyIssuer {
     /// Creates a key. It can take over the access key of one that has ended.
     pub(crate) async fn create_chosen(
         &self,
@@ -26,7 +25,7 @@ impl Keys {
         self.names.catch_up().await?;
         let previous = self.records.get::<KeyAlias>(&access_key).await?.map(|alias| alias.value.key);
         if let Some(previous) = &previous
-            && self.key(previous).await?.is_some()
+            && self.authenticator.key(previous).await?.is_some()
         {
             return Err(taken());
         }
@@ -38,7 +37,7 @@ impl Keys {
             Ok(false) => taken(),
             Err(error) => error.into(),
         };
-        self.revoke_key(&created.id, None).await?;
+        self.key_records.revoke_key(&created.id, None).await?;
         Err(failure)
     }
 
@@ -49,7 +48,7 @@ impl Keys {
         secret: &ChosenSecret,
         grants: Vec<Grant>,
     ) -> Result<(), WriteError> {
-        let id = self.create_master_secret().await?.initial_id(name);
+        let id = self.secrets.create_master_secret().await?.initial_id(name);
         let new = NewKey { name: label(name), grants, ..NewKey::default() };
         let draft = self
             .draft(new, Maker { id: CallerId::Root, owner: None, until: None, is_home_only: false })
@@ -69,7 +68,7 @@ impl Keys {
         secret: &str,
         replaced: Option<KeyId>,
     ) -> Result<bool, WriteError> {
-        let alias = KeyAlias { key: key.clone(), sealed_secret: self.seal(secret.as_bytes()).await? };
+        let alias = KeyAlias { key: key.clone(), sealed_secret: self.secrets.seal(secret.as_bytes()).await? };
         let change = move |stored: Option<KeyAlias>| match stored {
             Some(stored) if stored.key == alias.key => Some(stored),
             Some(stored) if Some(&stored.key) != replaced.as_ref() => None,

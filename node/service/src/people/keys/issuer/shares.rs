@@ -1,17 +1,20 @@
 //! Creates a link to a selection, shows a link again, and changes its expiry. A link's secret follows from its id, so its address
 //! never changes.
 
+use std::collections::BTreeSet;
+
 use kepler_api as api;
+use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
-use tracing::info;
+use kepler_types::name::Name;
+use tracing::{info, warn};
 
-use super::{Maker, expiry};
-use crate::people::keys::Keys;
+use super::{KeyIssuer, Maker, expiry};
 use crate::{MissingResource, WriteError};
 
-impl Keys {
+impl KeyIssuer {
     /// A link of `maker` with its secret, also one that has expired.
     pub(crate) async fn show_link(&self, id: &KeyId, maker: &Maker) -> Result<api::CreatedKey, WriteError> {
         self.with_secret(self.link_of(id, maker).await?).await
@@ -45,8 +48,26 @@ impl Keys {
             let why = "this device is signed in for a shorter time than the link lasts: use another device";
             return Err(WriteError::Denied(why.to_owned()));
         }
-        let link = self.in_force(self.with_selection(stored).await?).await?;
+        let link = self.authenticator.in_force(self.links.with_selection(stored).await?).await?;
         link.ok_or(WriteError::NotFound(MissingResource::LinkTarget))
+    }
+
+    /// Creates a link that reads `names`, which must exist. `new` has the grant `LinkSelection::placeholder`.
+    pub(crate) async fn create_selection(
+        &self,
+        new: api::NewKey,
+        names: BTreeSet<Name>,
+        maker: Maker,
+    ) -> Result<api::CreatedKey, WriteError> {
+        let selection = self.links.select(names).await?;
+        let link = self.create_key(new, maker).await?;
+        if let Err(error) = self.records.put(&link.id, &selection, Durability::Quorum).await {
+            if let Err(error) = self.key_records.revoke_key(&link.id, None).await {
+                warn!(%error, key = %link.id, "could not revoke a link that has no selection");
+            }
+            return Err(error);
+        }
+        Ok(api::CreatedKey { grants: selection.grants(), ..link })
     }
 }
 

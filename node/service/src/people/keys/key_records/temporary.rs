@@ -12,7 +12,7 @@ use kepler_types::record::Singleton;
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use crate::people::keys::Keys;
+use super::KeyRecords;
 use crate::people::keys::crypto::is_same;
 use crate::{ReadError, WriteError, random};
 
@@ -20,14 +20,14 @@ use crate::{ReadError, WriteError, random};
 pub const READ_ONLY_SIGN_IN: &str =
     "this sign-in can only read, because one of the two machines was off: sign in again when both run";
 
-impl Keys {
+impl KeyRecords {
     /// When a key ends, if it is a temporary one.
     pub fn read_only_until(&self, id: &KeyId) -> Option<UnixMillis> {
         self.temporary_key(id)?.key.expires
     }
 
     pub(in crate::people::keys) fn temporary_key(&self, id: &KeyId) -> Option<TemporaryKey> {
-        self.temporary.lock().get(id, self.store.now()).cloned()
+        self.known.temporary().get(id, self.store.now()).cloned()
     }
 
     /// The same, unless a reset has reached this node since the key was made.
@@ -38,7 +38,7 @@ impl Keys {
         if self.temporary_key(id).is_none() {
             return Ok(None);
         }
-        Box::pin(self.generation()).await?;
+        Box::pin(self.secrets.generation()).await?;
         Ok(self.temporary_key(id))
     }
 
@@ -48,7 +48,7 @@ impl Keys {
         let is_alone = is_at_home && Box::pin(self.names.is_last_of_two(&any_name)).await;
         if is_alone {
             // An earlier reset that this node noticed only later would end the new key.
-            Box::pin(self.generation()).await?;
+            Box::pin(self.secrets.generation()).await?;
         }
         Ok(is_alone)
     }
@@ -62,7 +62,7 @@ impl Keys {
         let secret = hex::encode(random::bytes::<32>()?);
         let token = format!("{}.{secret}", key.id);
         info!(key = %key.id, by = %key.made_by, "made a temporary read-only key, since the other member is off");
-        self.temporary.lock().insert(TemporaryKey { key, secret, code }, self.store.now());
+        self.known.temporary().insert(TemporaryKey { key, secret, code }, self.store.now());
         Ok(token)
     }
 
@@ -82,7 +82,7 @@ impl Keys {
     pub(in crate::people::keys) fn take_temporary_code(&self, code: &str) -> Option<(String, CallerId)> {
         let code = code.trim();
         let id: KeyId = code.split_once('.')?.0.parse().ok()?;
-        let mut keys = self.temporary.lock();
+        let mut keys = self.known.temporary();
         let held = keys.get(&id, self.store.now())?;
         let spent =
             held.code.take_if(|issued| is_same(&issued.text, code) && wall_clock() < issued.expires)?;
@@ -90,7 +90,7 @@ impl Keys {
     }
 
     pub(in crate::people::keys) fn end_temporary(&self, id: &KeyId) {
-        self.temporary.lock().remove(id);
+        self.known.temporary().remove(id);
         self.known.forget_all();
     }
 }

@@ -11,7 +11,7 @@ use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 
-use crate::people::keys::Keys;
+use super::Links;
 use crate::people::keys::key_records::{delete_key, listed_since};
 use crate::{ReadError, WriteError};
 
@@ -22,7 +22,7 @@ pub(crate) struct EndedLink {
     pub targets: BTreeMap<Name, String>,
 }
 
-impl Keys {
+impl Links {
     /// A page of the ended links that `is_shown` accepts, and the `after` of the next page.
     pub(crate) async fn ended_links(
         &self,
@@ -50,7 +50,7 @@ impl Keys {
     /// Returns whether a key is an ended link. If so, it is revoked and stays listed.
     pub(in crate::people::keys) async fn keep_as_ended(&self, key: &Key) -> Result<bool, WriteError> {
         let is_ended = key.id.kind() == KeyKind::Link && self.as_ended(key.clone()).await?.is_some();
-        if is_ended && !self.is_revoked(&key.id).await? {
+        if is_ended && !self.key_records.is_revoked(&key.id).await? {
             self.end_link(&key.id).await?;
         }
         Ok(is_ended)
@@ -59,7 +59,7 @@ impl Keys {
     /// A stored link, if it has lost its targets by this node's catalog.
     async fn as_ended(&self, link: Key) -> Result<Option<EndedLink>, ReadError> {
         // An expired link is among the other keys until the sweep revokes it.
-        if link.has_ended(wall_clock()) && !self.is_revoked(&link.id).await? {
+        if link.has_ended(wall_clock()) && !self.key_records.is_revoked(&link.id).await? {
             return Ok(None);
         }
         // So is a link whose selection cannot be read.
@@ -73,7 +73,7 @@ impl Keys {
         }
         let selected = selection.as_ref().map(|selection| selection.0.len());
         let targets = selection.map_or_else(|| link.bound(), |selection| selection.0);
-        let last_used = self.last_used(&link.id).await?;
+        let last_used = self.key_records.last_used(&link.id).await?;
         let info = api::KeyInfo { selected, ..api::KeyInfo::new(link, last_used) };
         Ok(Some(EndedLink { info, targets }))
     }
@@ -94,7 +94,7 @@ impl Keys {
             let count = counts.entry(maker).or_default();
             *count += 1;
             let is_due = *count > self.limits.ended_links || ended_at < listed_since();
-            if is_due && self.looks_after::<Key>(&link.id) {
+            if is_due && self.records.looks_after::<Key>(&link.id) {
                 result = result.and(delete_key(&self.records, &link.id).await);
             }
         }

@@ -3,48 +3,33 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kepler_api as api;
-use kepler_api::Durability;
 use kepler_catalog::command::Consistency;
 use kepler_records::keys::LinkSelection;
 use kepler_types::access::{Caller, Key};
 use kepler_types::level;
 use kepler_types::name::Name;
-use tracing::warn;
 
-use super::identity;
-use crate::people::keys::Keys;
-use crate::people::keys::issuer::Maker;
+use super::{Links, identity};
 use crate::{MissingResource, ReadError, WriteError};
 
 /// Names that are looked up at a time.
 const AT_ONCE: usize = 8;
 
-impl Keys {
-    /// Creates a link that reads `names`, which must exist. `new` has the [placeholder](LinkSelection::placeholder) grant.
-    pub(crate) async fn create_selection(
+impl Links {
+    /// The present identities of `names`, which must exist.
+    pub(in crate::people::keys) async fn select(
         &self,
-        new: api::NewKey,
         names: BTreeSet<Name>,
-        maker: Maker,
-    ) -> Result<api::CreatedKey, WriteError> {
+    ) -> Result<LinkSelection, WriteError> {
         self.names.requires(level::SHARING).await?;
-        self.track_files().await?;
+        self.key_records.track_files().await?;
         let items = stream::iter(names).map(|name| async move {
             match self.identify(&name).await? {
                 Some(file) => Ok((name, file)),
                 None => Err(WriteError::NotFound(MissingResource::Name(name))),
             }
         });
-        let selection = LinkSelection(items.buffered(AT_ONCE).try_collect().await?);
-        let link = self.create_key(new, maker).await?;
-        if let Err(error) = self.records.put(&link.id, &selection, Durability::Quorum).await {
-            if let Err(error) = self.revoke_key(&link.id, None).await {
-                warn!(%error, key = %link.id, "could not revoke a link that has no selection");
-            }
-            return Err(error);
-        }
-        Ok(api::CreatedKey { grants: selection.grants(), ..link })
+        Ok(LinkSelection(items.buffered(AT_ONCE).try_collect().await?))
     }
 
     /// The selection of a stored key, if it has one.

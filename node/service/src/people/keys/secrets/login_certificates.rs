@@ -9,10 +9,10 @@ use kepler_records::keys::LoginSecrets;
 use kepler_types::level;
 use kepler_types::record::Singleton;
 
-use crate::people::keys::Keys;
+use super::Secrets;
 use crate::{ReadError, WriteError, random};
 
-impl Keys {
+impl Secrets {
     /// The certificate for a new login. The first call draws its secret; of two at once, one wins.
     pub async fn issue_login_certificate(&self) -> Result<LoginCertificate, WriteError> {
         let mut secrets = self.login_secrets().await?;

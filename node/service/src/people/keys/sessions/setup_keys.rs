@@ -11,10 +11,10 @@ use kepler_types::key_records::WelcomeIssuer;
 use kepler_types::record::Record;
 use tracing::info;
 
-use crate::people::keys::Keys;
+use super::Sessions;
 use crate::{ReadError, WriteError};
 
-impl Keys {
+impl Sessions {
     /// Revokes the setup keys that an admin's sign-in has superseded.
     pub(in crate::people::keys) async fn end_setup_keys(&self) -> Result<(), WriteError> {
         if !self.local_values::<Key>().await?.iter().any(is_setup_key) {
@@ -26,7 +26,9 @@ impl Keys {
         let keys = self.local_values::<Key>().await?;
         let users = self.local_values::<User>().await?;
         for setup in &keys {
-            if is_setup_key(setup) && is_superseded(setup, self.last_used(&setup.id).await?, &keys, &users) {
+            if is_setup_key(setup)
+                && is_superseded(setup, self.key_records.last_used(&setup.id).await?, &keys, &users)
+            {
                 self.end_setup_key(&setup.id).await?;
             }
         }
@@ -35,11 +37,11 @@ impl Keys {
 
     async fn end_setup_key(&self, id: &KeyId) -> Result<(), WriteError> {
         // What has ended with a revoked key must not come back.
-        let Some(setup) = self.key(id).await? else { return Ok(()) };
+        let Some(setup) = self.authenticator.key(id).await? else { return Ok(()) };
         self.pass_to_issuer::<Key>(&setup, |key| &mut key.made_by).await?;
         self.pass_to_issuer::<Entry>(&setup, |invitation| &mut invitation.made_by).await?;
         self.pass_to_issuer::<WelcomeIssuer>(&setup, |issuer| &mut issuer.0).await?;
-        self.revoke_key(id, None).await?;
+        self.key_records.revoke_key(id, None).await?;
         info!(key = %id, "ended the key of a setup link, since an admin has signed in");
         Ok(())
     }

@@ -8,11 +8,11 @@ use kepler_records::keys::TypedPassword;
 use kepler_records::second_factor::password_mark;
 use kepler_types::access::{KeyId, User, UserName};
 
-use crate::people::keys::Keys;
+use super::Users;
 use crate::people::keys::passwords::PasswordError;
 use crate::{ReadError, WriteError};
 
-impl Keys {
+impl Users {
     /// Checks the password of the user whose device is `device`.
     pub(crate) async fn confirm_password(
         &self,
