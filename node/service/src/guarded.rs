@@ -12,7 +12,7 @@ mod key_reset;
 mod keys;
 mod listing;
 mod object_versions;
-mod offsite;
+mod operator;
 mod purging;
 mod retention;
 mod second_factors;
@@ -21,7 +21,6 @@ mod sharing;
 mod sync;
 mod users;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,7 +29,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use kepler_api as api;
 use kepler_api::Durability;
-use kepler_api::endpoint::{GetRedundancy, SetRedundancy};
+use kepler_api::endpoint::GetRedundancy;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::folder::FolderWork;
 use kepler_records::history::object_version::Protection;
@@ -44,7 +43,6 @@ use kepler_types::fitness::Fitness;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::quota::Quota;
-use kepler_types::shard::Redundancy;
 use kepler_types::sums::Sums;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
@@ -54,10 +52,10 @@ use tracing::debug;
 
 use crate::common::error::RevokedKeyError;
 use crate::{
-    AdminError, Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
+    Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
     InviteError, ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, ReadError, Receipt,
-    Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError,
-    WriteRequest, random,
+    Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, WriteError, WriteRequest,
+    random,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -750,12 +748,6 @@ impl GuardedServices {
         report
     }
 
-    /// The background tasks of all members. Their errors may name files and outside servers.
-    pub async fn tasks(&self) -> Result<api::Tasks, OperatorError> {
-        self.check_operator().await?;
-        Ok(self.services.members.tasks().await)
-    }
-
     /// Measurements and events of at most the last hour, of this node or of `all` members.
     pub async fn recent(&self, all: bool, past: Duration) -> api::Recent {
         let mut recent = self.services.cluster.recent(all, past).await;
@@ -779,61 +771,12 @@ impl GuardedServices {
         Box::pin(self.services.cluster.events().filter(is_for_caller))
     }
 
-    /// Starts to decommission this node. `fewer_copies` allows it even if fewer members than replicas remain.
-    pub async fn leave(&self, fewer_copies: bool) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        self.services.cluster.leave(fewer_copies).await
-    }
-
-    /// Cancels the decommissioning of this node.
-    pub async fn stay(&self) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        self.services.cluster.stay().await
-    }
-
-    /// Removes members that will not return from the roster. With `lost` it does so without a majority.
-    pub async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        self.services.cluster.forget(nodes, lost).await
-    }
-
-    /// Cancels removals that wait on this node.
-    pub async fn cancel_forget(&self, nodes: BTreeSet<NodeId>) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        self.services.cluster.cancel_forget(nodes).await
-    }
-
-    /// What [`GuardedServices::release`] would give up.
-    pub async fn plan_release(&self) -> Result<api::Release, OperatorError> {
-        self.check_operator().await?;
-        Ok(self.services.cluster.plan_release().await)
-    }
-
-    /// Lets garbage collection delete the chunks that were kept because files may have been lost with a database.
-    pub async fn release(&self, plan: &str) -> Result<api::Release, OperatorError> {
-        self.check_operator().await?;
-        self.services.cluster.release(plan).await
-    }
-
     /// The cluster's redundancy; for an operator also what the change that is `asked` about would do.
     pub async fn redundancy(&self, asked: &GetRedundancy) -> Result<api::RedundancyStatus, OperatorError> {
         if *asked != GetRedundancy::default() {
             self.check_operator().await?;
         }
         self.services.cluster.redundancy(asked).await
-    }
-
-    /// Changes the cluster's redundancy. The members convert their chunks afterwards.
-    pub async fn recode(
-        &self,
-        to: Redundancy,
-        options: SetRedundancy,
-    ) -> Result<api::RedundancyStatus, OperatorError> {
-        self.check_operator().await?;
-        self.services
-            .cluster
-            .recode(&GetRedundancy { to: Some(to), copies: options.copies, fit: options.fit })
-            .await
     }
 
     /// Deletes the undecodable record with this version, and returns whether this node knows one.
@@ -846,34 +789,6 @@ impl GuardedServices {
     pub async fn locate(&self, name: &Name, if_down: Option<NodeId>) -> Result<api::Located, ReadError> {
         self.check_read(name)?;
         self.services.operations.locate(name, if_down).await
-    }
-
-    /// Starts, pauses or resumes the scrub.
-    pub async fn scrub(&self, request: api::ScrubRequest) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        Ok(self.services.operations.scrub(request).await)
-    }
-
-    /// Starts, pauses or resumes repair, and sets its bandwidth limit until the next restart.
-    pub async fn repair(&self, request: api::RepairRequest) -> Result<api::Accepted, OperatorError> {
-        self.check_operator().await?;
-        Ok(self.services.operations.repair(request).await)
-    }
-
-    /// The disks of a member, by default this node. With `change`, one of them is drained, replaced or given up first.
-    pub async fn disks(
-        &self,
-        node: Option<NodeId>,
-        change: Option<api::DiskRequest>,
-    ) -> Result<api::NodeDisks, AdminError> {
-        self.check_operator().await?;
-        Box::pin(self.services.disks.manage(node, change)).await
-    }
-
-    /// Verifies every checksum on this node or on `all` members. It ends when the stream is dropped.
-    pub async fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {
-        self.check_operator().await?;
-        self.services.operations.verify(all)
     }
 }
 

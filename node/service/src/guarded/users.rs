@@ -15,31 +15,6 @@ use super::sharing::{has_grant_in, still_inherits};
 use crate::{AdminError, ListQuery, PasswordError, ReadError, WriteError};
 
 impl GuardedServices {
-    /// The users, by name.
-    pub async fn users(&self) -> Result<api::Users, AdminError> {
-        self.check_operator().await?;
-        Ok(api::Users {
-            users: self
-                .services
-                .keys
-                .shared_folders
-                .people()
-                .boxed()
-                .await?
-                .iter()
-                .map(Person::info)
-                .collect(),
-        })
-    }
-
-    /// Issues the code that signs the owner of a new cluster in.
-    pub async fn create_setup_code(&self) -> Result<api::SetupCode, AdminError> {
-        self.check_operator().await?;
-        let code = self.services.first_run.issue(self.caller.id.clone()).boxed().await?;
-        let why = "this cluster is already set up: sign in with a password, or run `kepler open`";
-        code.ok_or_else(|| AdminError::Conflict(why.to_owned()))
-    }
-
     /// Adds a user. Their folders and quota come first, so that a failure leaves the request repeatable.
     pub async fn add_user(&self, new: api::NewUser) -> Result<api::Welcome, AdminError> {
         self.check_operator().await?;
@@ -79,18 +54,6 @@ impl GuardedServices {
         // The change is made, and a folder also appears with its first file.
         drop(self.make_folders(new_folders.clone()).boxed().await);
         Ok(api::UserInfo { new_folders, ..after.info() })
-    }
-
-    /// Removes a user with their devices, keys and links. Their files stay.
-    pub async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
-        self.check_operator().await?;
-        self.services.keys.accounts.remove_user(name).boxed().await
-    }
-
-    /// Issues a code with which a user chooses a new password. It ends with the caller's key or admin permission.
-    pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
-        self.check_operator().await?;
-        self.services.keys.accounts.welcome(name, self.caller.id.clone()).boxed().await
     }
 
     /// The user whose signed-in device the caller is.

@@ -1,11 +1,145 @@
-//! Backups, alerts and https. They need admin permission on the whole store, since they name outside servers.
+//! What only an operator may do: a caller with admin permission on the whole store.
+
+use std::collections::BTreeSet;
 
 use futures::FutureExt as _;
 use kepler_api as api;
+use kepler_api::endpoint::{GetRedundancy, SetRedundancy};
+use kepler_records::sharing::person::Person;
+use kepler_types::access::UserName;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::Redundancy;
 
 use super::GuardedServices;
-use crate::{AdminError, BackupRestoreStream};
+use crate::{AdminError, BackupRestoreStream, OperatorError, VerifyStream};
 
+/// The cluster.
+impl GuardedServices {
+    /// The background tasks of all members. Their errors may name files and outside servers.
+    pub async fn tasks(&self) -> Result<api::Tasks, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.members.tasks().await)
+    }
+
+    /// Starts to decommission this node. `fewer_copies` allows it even if fewer members than replicas remain.
+    pub async fn leave(&self, fewer_copies: bool) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.leave(fewer_copies).await
+    }
+
+    /// Cancels the decommissioning of this node.
+    pub async fn stay(&self) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.stay().await
+    }
+
+    /// Removes members that will not return from the roster. With `lost` it does so without a majority.
+    pub async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.forget(nodes, lost).await
+    }
+
+    /// Cancels removals that wait on this node.
+    pub async fn cancel_forget(&self, nodes: BTreeSet<NodeId>) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.cancel_forget(nodes).await
+    }
+
+    /// What [`GuardedServices::release`] would give up.
+    pub async fn plan_release(&self) -> Result<api::Release, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.cluster.plan_release().await)
+    }
+
+    /// Lets garbage collection delete the chunks that were kept because files may have been lost with a database.
+    pub async fn release(&self, plan: &str) -> Result<api::Release, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.release(plan).await
+    }
+
+    /// Changes the cluster's redundancy. The members convert their chunks afterwards.
+    pub async fn recode(
+        &self,
+        to: Redundancy,
+        options: SetRedundancy,
+    ) -> Result<api::RedundancyStatus, OperatorError> {
+        self.check_operator().await?;
+        self.services
+            .cluster
+            .recode(&GetRedundancy { to: Some(to), copies: options.copies, fit: options.fit })
+            .await
+    }
+
+    /// Starts, pauses or resumes the scrub.
+    pub async fn scrub(&self, request: api::ScrubRequest) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.operations.scrub(request).await)
+    }
+
+    /// Starts, pauses or resumes repair, and sets its bandwidth limit until the next restart.
+    pub async fn repair(&self, request: api::RepairRequest) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        Ok(self.services.operations.repair(request).await)
+    }
+
+    /// The disks of a member, by default this node. With `change`, one of them is drained, replaced or given up first.
+    pub async fn disks(
+        &self,
+        node: Option<NodeId>,
+        change: Option<api::DiskRequest>,
+    ) -> Result<api::NodeDisks, AdminError> {
+        self.check_operator().await?;
+        Box::pin(self.services.disks.manage(node, change)).await
+    }
+
+    /// Verifies every checksum on this node or on `all` members. It ends when the stream is dropped.
+    pub async fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {
+        self.check_operator().await?;
+        self.services.operations.verify(all)
+    }
+}
+
+/// Users.
+impl GuardedServices {
+    /// The users, by name.
+    pub async fn users(&self) -> Result<api::Users, AdminError> {
+        self.check_operator().await?;
+        Ok(api::Users {
+            users: self
+                .services
+                .keys
+                .shared_folders
+                .people()
+                .boxed()
+                .await?
+                .iter()
+                .map(Person::info)
+                .collect(),
+        })
+    }
+
+    /// Issues the code that signs the owner of a new cluster in.
+    pub async fn create_setup_code(&self) -> Result<api::SetupCode, AdminError> {
+        self.check_operator().await?;
+        let code = self.services.first_run.issue(self.caller.id.clone()).boxed().await?;
+        let why = "this cluster is already set up: sign in with a password, or run `kepler open`";
+        code.ok_or_else(|| AdminError::Conflict(why.to_owned()))
+    }
+
+    /// Removes a user with their devices, keys and links. Their files stay.
+    pub async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
+        self.check_operator().await?;
+        self.services.keys.accounts.remove_user(name).boxed().await
+    }
+
+    /// Issues a code with which a user chooses a new password. It ends with the caller's key or admin permission.
+    pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
+        self.check_operator().await?;
+        self.services.keys.accounts.welcome(name, self.caller.id.clone()).boxed().await
+    }
+}
+
+/// Backups, https and alerts. Even their lists are for operators, since they name outside servers.
 impl GuardedServices {
     /// The backups and their states.
     pub async fn backups(&self) -> Result<api::Backups, AdminError> {
