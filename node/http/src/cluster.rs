@@ -99,7 +99,7 @@ pub(crate) async fn summary(call: Call, _: GetSummary) -> Result<api::SummaryRep
 }
 
 pub(crate) async fn tasks(call: Call, _: ListTasks) -> Result<api::Tasks, Failure> {
-    Ok(call.services.tasks().await?)
+    Ok(call.services.operator().await?.tasks().await)
 }
 
 pub(crate) async fn recent(call: Call, params: GetRecent) -> Result<api::Recent, Failure> {
@@ -115,7 +115,7 @@ pub(crate) async fn locate(call: Call, params: LocateFile) -> Result<api::Locate
 }
 
 pub(crate) async fn verify(call: Call, params: VerifyChunks) -> Result<LineStream<api::VerifyLine>, Failure> {
-    Ok(call.services.verify(params.all).await?)
+    Ok(call.services.operator().await?.verify(params.all)?)
 }
 
 pub(crate) async fn scrub(
@@ -123,7 +123,7 @@ pub(crate) async fn scrub(
     _: ControlScrub,
     request: api::ScrubRequest,
 ) -> Result<api::Accepted, Failure> {
-    Ok(call.services.scrub(request).await?)
+    Ok(call.services.operator().await?.scrub(request).await)
 }
 
 pub(crate) async fn repair(
@@ -134,11 +134,11 @@ pub(crate) async fn repair(
     if request.bandwidth_mbps.is_some_and(|mbps| !api::BANDWIDTH_MBPS.contains(&mbps)) {
         return Err(Failure::bad_parameter("bandwidth_mbps is not a number from 0.1 to 1000000"));
     }
-    Ok(call.services.repair(request).await?)
+    Ok(call.services.operator().await?.repair(request).await)
 }
 
 pub(crate) async fn disks(call: Call, _: ListDisks) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.disks(None, None).await?)
+    Ok(call.services.operator().await?.disks(None, None).await?)
 }
 
 pub(crate) async fn change_disk(
@@ -146,11 +146,11 @@ pub(crate) async fn change_disk(
     _: ChangeDisk,
     request: api::DiskRequest,
 ) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.disks(None, Some(request)).await?)
+    Ok(call.services.operator().await?.disks(None, Some(request)).await?)
 }
 
 pub(crate) async fn member_disks(call: Call, params: ListMemberDisks) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.disks(Some(params.node), None).await?)
+    Ok(call.services.operator().await?.disks(Some(params.node), None).await?)
 }
 
 pub(crate) async fn change_member_disk(
@@ -158,14 +158,14 @@ pub(crate) async fn change_member_disk(
     params: ChangeMemberDisk,
     request: api::DiskRequest,
 ) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.disks(Some(params.node), Some(request)).await?)
+    Ok(call.services.operator().await?.disks(Some(params.node), Some(request)).await?)
 }
 
 pub(crate) async fn leave(call: Call, params: LeaveCluster) -> Result<api::Accepted, Failure> {
     if params.cancel {
-        return Ok(call.services.stay().await?);
+        return Ok(call.services.operator().await?.stay().await?);
     }
-    Ok(call.services.leave(params.fewer_copies).await?)
+    Ok(call.services.operator().await?.leave(params.fewer_copies).await?)
 }
 
 pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accepted, Failure> {
@@ -173,19 +173,19 @@ pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accept
     if nodes.len() > MOST_FORGOTTEN {
         return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
     }
-    Ok(call.services.forget(nodes, params.lost).await?)
+    Ok(call.services.operator().await?.forget(nodes, params.lost).await?)
 }
 
 pub(crate) async fn cancel_forget(call: Call, params: CancelForget) -> Result<api::Accepted, Failure> {
-    Ok(call.services.cancel_forget(params.node.into_iter().collect()).await?)
+    Ok(call.services.operator().await?.cancel_forget(params.node.into_iter().collect()).await?)
 }
 
 pub(crate) async fn plan_release(call: Call, _: PlanRelease) -> Result<api::Release, Failure> {
-    Ok(call.services.plan_release().await?)
+    Ok(call.services.operator().await?.plan_release().await)
 }
 
 pub(crate) async fn release(call: Call, params: ReleaseChunks) -> Result<api::Release, Failure> {
-    Ok(call.services.release(&params.plan).await?)
+    Ok(call.services.operator().await?.release(&params.plan).await?)
 }
 
 pub(crate) async fn redundancy(call: Call, params: GetRedundancy) -> Result<api::RedundancyStatus, Failure> {
@@ -197,7 +197,7 @@ pub(crate) async fn set_redundancy(
     params: SetRedundancy,
     new: api::NewRedundancy,
 ) -> Result<api::RedundancyStatus, Failure> {
-    Ok(call.services.recode(new.redundancy, params).await?)
+    Ok(call.services.operator().await?.recode(new.redundancy, params).await?)
 }
 
 /// Server-sent events with a heartbeat.

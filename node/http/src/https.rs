@@ -10,7 +10,7 @@ use crate::Call;
 use crate::error::Failure;
 
 pub(crate) async fn get(call: Call, _: GetHttps) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.https().await?)
+    Ok(call.services.operator().await?.https().await?)
 }
 
 /// Refuses to turn https on where no CA can connect. Only an administrator is told how the node listens.
@@ -32,15 +32,15 @@ pub(crate) async fn enable(
     _: EnableHttps,
     request: api::EnableHttps,
 ) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.enable_https(request).await?)
+    Ok(call.services.operator().await?.enable_https(request).await?)
 }
 
 pub(crate) async fn renew(call: Call, _: RenewHttps) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.renew_https().await?)
+    Ok(call.services.operator().await?.renew_https().await?)
 }
 
 pub(crate) async fn disable(call: Call, _: DisableHttps) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.disable_https().await?)
+    Ok(call.services.operator().await?.disable_https().await?)
 }
 
 pub(crate) async fn follow(
@@ -48,9 +48,9 @@ pub(crate) async fn follow(
     _: StartFollowing,
     new: api::NewFollow,
 ) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.start_following(new).await?)
+    Ok(call.services.operator().await?.start_following(new).await?)
 }
 
 pub(crate) async fn unfollow(call: Call, _: StopFollowing) -> Result<api::HttpsStatus, Failure> {
-    Ok(call.services.stop_following().await?)
+    Ok(call.services.operator().await?.stop_following().await?)
 }

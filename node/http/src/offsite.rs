@@ -1,6 +1,6 @@
 //! Handlers for backups and alerts.
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use kepler_api as api;
 use kepler_api::CodedLine;
 use kepler_api::endpoint::{
@@ -14,7 +14,7 @@ use crate::answer::LineStream;
 use crate::error::Failure;
 
 pub(crate) async fn backups(call: Call, _: ListBackups) -> Result<api::Backups, Failure> {
-    Ok(call.services.backups().await?)
+    Ok(api::Backups { backups: call.services.operator().await?.backups().list().boxed().await? })
 }
 
 pub(crate) async fn add_backup(
@@ -22,7 +22,7 @@ pub(crate) async fn add_backup(
     _: AddBackup,
     new: api::BackupSetup,
 ) -> Result<api::BackupInfo, Failure> {
-    Ok(call.services.add_backup(new).await?)
+    Ok(call.services.operator().await?.backups().add(new).boxed().await?)
 }
 
 pub(crate) async fn change_backup(
@@ -30,7 +30,7 @@ pub(crate) async fn change_backup(
     params: ChangeBackup,
     change: api::BackupChange,
 ) -> Result<api::BackupInfo, Failure> {
-    Ok(call.services.change_backup(params.name, change).await?)
+    Ok(call.services.operator().await?.backups().reconfigure(params.name, change).boxed().await?)
 }
 
 pub(crate) async fn queue_task(
@@ -38,15 +38,15 @@ pub(crate) async fn queue_task(
     params: QueueBackupTask,
     request: api::BackupRequest,
 ) -> Result<api::BackupInfo, Failure> {
-    Ok(call.services.request_backup(params.name, request.task).await?)
+    Ok(call.services.operator().await?.backups().request(params.name, request.task).boxed().await?)
 }
 
 pub(crate) async fn cancel_tasks(call: Call, params: CancelBackupTasks) -> Result<api::BackupInfo, Failure> {
-    Ok(call.services.cancel_backup(params.name).await?)
+    Ok(call.services.operator().await?.backups().cancel(params.name).boxed().await?)
 }
 
 pub(crate) async fn remove_backup(call: Call, params: RemoveBackup) -> Result<(), Failure> {
-    Ok(call.services.remove_backup(params.name).await?)
+    Ok(call.services.operator().await?.backups().remove(&params.name).boxed().await?)
 }
 
 pub(crate) async fn restore(
@@ -54,7 +54,7 @@ pub(crate) async fn restore(
     _: RestoreBackup,
     request: api::BackupRestore,
 ) -> Result<LineStream<api::BackupRestoreLine>, Failure> {
-    let events = call.services.restore_backup(request.into()).await?;
+    let events = call.services.operator().await?.restore_backup(request.into()).await?;
     Ok(Box::pin(events.filter_map(|event| std::future::ready(event.line.into_line()))))
 }
 
@@ -63,7 +63,7 @@ pub(crate) async fn restore_snapshot(
     _: RestoreBackupSnapshot,
     request: api::BackupSnapshotRestore,
 ) -> Result<LineStream<CodedLine<api::BackupRestoreEvent>>, Failure> {
-    Ok(call.services.restore_backup(request).await?)
+    Ok(call.services.operator().await?.restore_backup(request).await?)
 }
 
 pub(crate) async fn snapshots(
@@ -71,7 +71,7 @@ pub(crate) async fn snapshots(
     _: ListBackupSnapshots,
     source: api::BackupSource,
 ) -> Result<api::BackupSnapshots, Failure> {
-    Ok(call.services.backup_snapshots(source).await?)
+    Ok(call.services.operator().await?.backups().snapshots(source).boxed().await?)
 }
 
 pub(crate) async fn snapshot_folder(
@@ -79,7 +79,7 @@ pub(crate) async fn snapshot_folder(
     _: ListBackupFolder,
     query: api::BackupFolderQuery,
 ) -> Result<api::BackupFolder, Failure> {
-    Ok(call.services.backup_folder(query).await?)
+    Ok(call.services.operator().await?.backups().list_folder(query).boxed().await?)
 }
 
 pub(crate) async fn check_target(
@@ -87,7 +87,7 @@ pub(crate) async fn check_target(
     _: CheckBackupTarget,
     request: api::BackupTarget,
 ) -> Result<(), Failure> {
-    Ok(call.services.check_backup_target(&request.target).await?)
+    Ok(call.services.operator().await?.backups().check_target(&request.target)?)
 }
 
 pub(crate) async fn check_backup(
@@ -95,11 +95,11 @@ pub(crate) async fn check_backup(
     _: CheckNewBackup,
     proposal: api::BackupProposal,
 ) -> Result<api::BackupCheck, Failure> {
-    Ok(call.services.check_backup(proposal).await?)
+    Ok(call.services.operator().await?.backups().check_proposal(proposal).boxed().await?)
 }
 
 pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {
-    Ok(call.services.alerts().await?)
+    Ok(call.services.operator().await?.alerts().await?)
 }
 
 pub(crate) async fn add_alert(
@@ -107,7 +107,7 @@ pub(crate) async fn add_alert(
     _: AddAlert,
     new: api::NewAlert,
 ) -> Result<api::AlertInfo, Failure> {
-    Ok(call.services.add_alert(new).await?)
+    Ok(call.services.operator().await?.add_alert(new).await?)
 }
 
 pub(crate) async fn add_email_alert(
@@ -115,13 +115,13 @@ pub(crate) async fn add_email_alert(
     _: AddEmailAlert,
     new: api::NewEmailAlert,
 ) -> Result<api::AlertInfo, Failure> {
-    Ok(call.services.add_email_alert(new).await?)
+    Ok(call.services.operator().await?.add_email_alert(new).await?)
 }
 
 pub(crate) async fn test_alert(call: Call, params: TestAlert) -> Result<(), Failure> {
-    Ok(call.services.test_alert(params.id).await?)
+    Ok(call.services.operator().await?.test_alert(params.id).await?)
 }
 
 pub(crate) async fn remove_alert(call: Call, params: RemoveAlert) -> Result<(), Failure> {
-    Ok(call.services.remove_alert(params.id).await?)
+    Ok(call.services.operator().await?.remove_alert(params.id).await?)
 }

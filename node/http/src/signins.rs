@@ -38,7 +38,7 @@ pub(crate) async fn setup_state(call: Call, _: GetSetup) -> Result<api::SetupSta
 }
 
 pub(crate) async fn create_setup_code(call: Call, _: CreateSetupCode) -> Result<api::SetupCode, Failure> {
-    Ok(call.services.create_setup_code().await?)
+    Ok(call.services.operator().await?.create_setup_code().await?)
 }
 
 pub(crate) async fn cancel(call: Call, params: CancelSignIn) -> Result<(), Failure> {

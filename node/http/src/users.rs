@@ -13,7 +13,7 @@ use crate::guard::Arrival;
 use crate::{Call, code_refusals};
 
 pub(crate) async fn list(call: Call, _: ListUsers) -> Result<api::Users, Failure> {
-    Ok(call.services.users().await?)
+    Ok(call.services.operator().await?.users().await?)
 }
 
 pub(crate) async fn add(call: Call, _: AddUser, new: api::NewUser) -> Result<api::Welcome, Failure> {
@@ -29,7 +29,7 @@ pub(crate) async fn change(
 }
 
 pub(crate) async fn remove(call: Call, params: RemoveUser) -> Result<(), Failure> {
-    Ok(call.services.remove_user(&params.name).await?)
+    Ok(call.services.operator().await?.remove_user(&params.name).await?)
 }
 
 pub(crate) async fn welcome(
@@ -37,7 +37,7 @@ pub(crate) async fn welcome(
     _: CreateWelcome,
     new: api::NewWelcome,
 ) -> Result<api::Welcome, Failure> {
-    Ok(call.services.welcome(&new.user).await?)
+    Ok(call.services.operator().await?.welcome(&new.user).await?)
 }
 
 pub(crate) async fn sign_in(

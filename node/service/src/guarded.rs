@@ -50,6 +50,7 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+pub use self::operator::OperatorServices;
 use crate::common::error::RevokedKeyError;
 use crate::{
     Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,

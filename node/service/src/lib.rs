@@ -56,7 +56,7 @@ pub use self::files::OpenFile;
 pub use self::files::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
 pub use self::files::locks::SubmittedLocks;
 pub use self::files::multipart::{Upload, UploadPart, is_part};
-pub use self::guarded::GuardedServices;
+pub use self::guarded::{GuardedServices, OperatorServices};
 pub use self::history::object_versions::Removal;
 pub use self::history::reader::HistoryError;
 pub use self::history::restore::{Restore, RestoreStream, Subject};

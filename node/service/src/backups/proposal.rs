@@ -15,7 +15,7 @@ use crate::{AdminError, WriteError};
 
 impl Backups {
     /// Refuses the settings that adding would refuse, and then tries the target.
-    pub(crate) async fn check_proposal(&self, proposal: BackupProposal) -> Result<BackupCheck, AdminError> {
+    pub async fn check_proposal(&self, proposal: BackupProposal) -> Result<BackupCheck, AdminError> {
         let BackupProposal { name, target, s3, every_secs, append_only, options, create_bucket, .. } =
             proposal;
         let options = options::checked(options, append_only).map_err(AdminError::Invalid)?;

@@ -28,7 +28,8 @@ const MAX_NAME: usize = 40;
 pub(super) const NO_CREDENTIALS: &str = "an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
 impl Backups {
-    pub(crate) async fn add(&self, new: BackupSetup) -> Result<BackupInfo, AdminError> {
+    /// Adds a backup. Its first task opens or creates the repository.
+    pub async fn add(&self, new: BackupSetup) -> Result<BackupInfo, AdminError> {
         let NewBackup { name, target, secrets, every_secs, append_only } = new.backup;
         let options = options::checked(new.options, append_only).map_err(AdminError::Invalid)?;
         let target = parse_target(&target, &secrets)?;
@@ -79,7 +80,7 @@ impl Backups {
         Ok(())
     }
 
-    pub(crate) async fn reconfigure(
+    pub async fn reconfigure(
         &self,
         name: String,
         mut change: BackupChange,
@@ -128,7 +129,7 @@ impl Backups {
     }
 
     /// The backups as this node knows them, after catching up if it can.
-    pub(crate) async fn list(&self) -> Result<Vec<BackupInfo>, ReadError> {
+    pub async fn list(&self) -> Result<Vec<BackupInfo>, ReadError> {
         self.names.catch_up().await?;
         let mut all = Vec::new();
         for (name, backup, state) in local(&self.records).await? {
@@ -137,7 +138,8 @@ impl Backups {
         Ok(all)
     }
 
-    pub(crate) async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, AdminError> {
+    /// Queues a task of a backup.
+    pub async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, AdminError> {
         let backup = self.find(&name).await?;
         if task == BackupTask::Prune && backup.append_only {
             return Err(AdminError::Conflict(format!("the backup {name} is append-only")));
@@ -153,7 +155,8 @@ impl Backups {
         Ok(self.describe(name, backup, state).await?)
     }
 
-    pub(crate) async fn cancel(&self, name: String) -> Result<BackupInfo, AdminError> {
+    /// Cancels the running and queued tasks of a backup.
+    pub async fn cancel(&self, name: String) -> Result<BackupInfo, AdminError> {
         let backup = self.find(&name).await?;
         let state = self.change(&backup, Box::new(|state| state.cancel(wall_clock()))).await?;
         Ok(self.describe(name, backup, state).await?)
@@ -179,7 +182,7 @@ impl Backups {
     }
 
     /// Forgets a backup. Its repository stays as it is.
-    pub(crate) async fn remove(&self, name: &String) -> Result<(), AdminError> {
+    pub async fn remove(&self, name: &String) -> Result<(), AdminError> {
         let backup = self.find(name).await?;
         self.delete_snapshots(&snapshot_prefix(name, &backup)).await?;
         self.records.delete::<Backup>(name).await?;

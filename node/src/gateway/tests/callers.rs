@@ -84,7 +84,7 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
         services.rename(photo.clone(), None, name("inbox/e"), none, QUORUM).await.is_ok(),
         services.delete(&letter, None, none, QUORUM).await.is_ok(),
         services.delete(&photo, None, none, QUORUM).await.is_ok(),
-        services.forget(BTreeSet::new(), false).await.is_ok(),
+        async { services.operator().await?.forget(BTreeSet::new(), false).await }.await.is_ok(),
     ];
     done.iter().map(|done| if *done { 'x' } else { '.' }).collect()
 }
@@ -206,9 +206,8 @@ async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     assert!(user.redundancy(&Default::default()).await.is_ok());
     let plan = kepler_api::endpoint::GetRedundancy { copies: Some(2), ..Default::default() };
     assert!(matches!(user.redundancy(&plan).await, Err(OperatorError::Denied(_))));
-    assert!(matches!(user.recode(copies, Default::default()).await, Err(OperatorError::Denied(_))));
-    assert!(node.root.recode(copies, Default::default()).await.is_ok());
-    assert!(matches!(user.plan_release().await, Err(OperatorError::Denied(_))));
-    assert!(matches!(user.release("").await, Err(OperatorError::Denied(_))));
-    assert!(node.root.release("").await.is_ok());
+    assert!(matches!(user.operator().await, Err(OperatorError::Denied(_))));
+    let operator = node.root.operator().await.unwrap();
+    assert!(operator.recode(copies, Default::default()).await.is_ok());
+    assert!(operator.release("").await.is_ok());
 }

@@ -39,10 +39,8 @@ struct PageRequest {
 }
 
 impl Backups {
-    pub(crate) async fn list_folder(
-        self: Arc<Self>,
-        query: BackupFolderQuery,
-    ) -> Result<BackupFolder, AdminError> {
+    /// A page of a folder in a backup's snapshot.
+    pub async fn list_folder(self: Arc<Self>, query: BackupFolderQuery) -> Result<BackupFolder, AdminError> {
         let origin = NamedRepository::find(&self, &query.from).await?;
         let permit = Arc::new(self.listings.clone().acquire_owned().await.expect("it is never closed"));
         let fingerprint = origin.fingerprint(&query.snapshot);

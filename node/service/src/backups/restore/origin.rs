@@ -24,7 +24,7 @@ pub struct NamedRepository {
 
 impl Backups {
     /// Fails unless `text` names a bucket, or a path on a member.
-    pub(crate) fn check_target(&self, text: &str) -> Result<(), AdminError> {
+    pub fn check_target(&self, text: &str) -> Result<(), AdminError> {
         let target = text.parse::<Target>().map_err(|error| AdminError::Invalid(error.to_string()))?;
         match target.node() {
             Some(node) if !self.names.voters().contains(&node) => {
@@ -34,10 +34,8 @@ impl Backups {
         }
     }
 
-    pub(crate) async fn snapshots(
-        self: Arc<Self>,
-        source: BackupSource,
-    ) -> Result<BackupSnapshots, AdminError> {
+    /// The snapshots in a backup's repository.
+    pub async fn snapshots(self: Arc<Self>, source: BackupSource) -> Result<BackupSnapshots, AdminError> {
         let origin = NamedRepository::find(&self, &source).await?;
         let _ends_with_request = origin.cancel.clone().drop_guard();
         let permit = self.listings.clone().acquire_owned().await;
