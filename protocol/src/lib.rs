@@ -27,7 +27,8 @@
 
 #![warn(missing_docs)]
 
-pub use kepler_api as api;
+pub mod api;
+
 pub use kepler_types::{
     access, attributes, chunk, chunker, file_meta, holes, identity, invitation, level, link, manifest, name,
     node_id, quota, shard, sums, time, typed, version, view,
