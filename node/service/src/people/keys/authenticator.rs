@@ -1,6 +1,7 @@
 //! Decides whether a request's key is accepted, and what it may do.
 //!
 //! 1. The gateway compares the presented secret with [`Authenticator::secret`], or checks an S3 signature with it.
+//!    For HTTP, that is `by_key` in `node/http/src/access.rs`.
 //! 2. It then asks for [`Authenticator::caller`], which caches the answer of [`Authenticator::key`].
 //! 3. `GuardedServices` checks each operation against that caller's grants.
 
@@ -62,7 +63,7 @@ impl Authenticator {
         })
     }
 
-    /// The key behind a chosen access key, also if it has ended.
+    /// The id and secret behind an S3 access key whose name its creator chose, also if the key has ended.
     pub fn chosen_key<'a>(
         &'a self,
         name: &'a ChosenId,
@@ -84,7 +85,7 @@ impl Authenticator {
         Ok(ChosenKey { id: alias.key, secret })
     }
 
-    /// The permissions of a key; `None` if it is unknown, revoked or expired.
+    /// The permissions of a key; `None` if it is unknown or has ended for any reason. It does not check the key's secret.
     pub async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
         let now = self.store.now();
         if let Some(known) = self.known.caller(id, now) {
@@ -145,6 +146,7 @@ impl Authenticator {
             key.grants = grants;
             key.owner = Some(Owner { epoch: person.user.epoch, ..owner.clone() });
         }
+        // A device needs no grant to manage its user's account. Any other key ends with its last grant.
         let is_useful = key.is_device() || !key.grants.is_empty();
         Ok((is_useful
             && self.key_records.has_valid_creators(&key).await?

@@ -3,7 +3,7 @@
 //! A link is *bound* to the identity of each target ([`Version::file`]); that of a folder is its marker's. It works only
 //! while every target still has that identity. No delete or move has to know about links, so none can forget them.
 //! A link is a key, so it also ends when it expires or is revoked, and with its creator or its user's permission to share.
-//! `Authenticator::key` checks all of these.
+//! `Authenticator::key` checks all of these. The sweep only records, as a revocation, that a link has lost its target.
 //!
 //! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
 //! nodes alike, and are bound once the last member is upgraded.
@@ -57,7 +57,7 @@ impl Links {
     }
 
     /// Whether what a link has just read was shared. Its targets are read afterwards, and an identity never returns, so they
-    /// were there at the time. If the link has read a `version` of a target, that tells for itself.
+    /// were there at the time. If the link has read a `version` of a target, that version's identity is compared.
     pub(crate) fn confirm_read<'a>(
         &'a self,
         id: &'a KeyId,
@@ -141,7 +141,7 @@ impl Links {
         result
     }
 
-    /// The links that this node looks after.
+    /// The links that this node sweeps, whichever node created them.
     async fn own_links(&self) -> Result<Vec<Key>, ReadError> {
         let links = self.records.scan_prefix::<Key>(KeyKind::Link.prefix()).await?.records;
         Ok(links
