@@ -6,9 +6,9 @@
 //! A snapshot with memory resumes a process, and the first member that knows better makes it begin a new log. Such a member
 //! may be off, so a log also ends when a member goes away.
 //!
-//! An upload sends no chunk before the record of its dot is durable. While uploads follow each other, the commit that
-//! publishes one also opens the next dot, which saves the next upload a commit. Such a dot is like that of an upload in
-//! progress: a crash closes it. It is taken back when the uploads pause, so that a snapshot of an idle node has none.
+//! A write sends no chunk and reserves no name before the record of its dot is durable. While writes follow each other, the
+//! commit that publishes one also opens the next dot, which saves the next write a commit. Such a dot is like that of an upload
+//! in progress: a crash closes it. It is taken back when the writes pause, so that a snapshot of an idle node has none.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::storage::{Result, Storage, Table, from_record, to_record};
 /// How many sequence numbers one durable record reserves.
 const BLOCK: u64 = 256;
 
-/// Uploads that are published within this time follow each other.
+/// Writes that are published within this time follow each other.
 const SERIES_GAP: Duration = Duration::from_millis(500);
 
 /// Every log stays in the seen dots. So a flapping member ends at most this many logs in a row, and then one in each period.
@@ -40,7 +40,7 @@ pub(crate) struct Dots {
     last: u64,
     /// The last sequence number recorded as open. Those after `last` wait for their writes.
     opened: u64,
-    /// When the present series of uploads is over, unless another one is published.
+    /// When the present series of writes is over, unless another one is published.
     series_ends: Instant,
     /// The last one that is reserved on disk.
     reserved: u64,
@@ -142,7 +142,7 @@ impl Dots {
         Ok(self.dot(self.last))
     }
 
-    /// An upload is published in this transaction. In a series, opens a dot for the next one, unless `most` are waiting.
+    /// A write is published in this transaction. In a series, opens a dot for the next one, unless `most` are waiting.
     pub fn open_ahead(&mut self, storage: &mut dyn Storage, now: Instant, most: u64) -> Result<()> {
         let is_in_series = now < self.series_ends;
         self.series_ends = now + SERIES_GAP;

@@ -254,9 +254,7 @@ impl Catalog {
         }
         self.relay(step, &published);
         let Vote { version, ended, .. } = vote;
-        if !version.is_tombstone() && !op.name.is_system() {
-            self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
-        }
+        self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
         if local {
             // A tombstone has no chunks to wait for.
             let acked = vec![self.config.node];
