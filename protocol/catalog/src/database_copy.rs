@@ -25,8 +25,7 @@ const JOINED_TABLES: [Table; 5] =
     [Table::Open, Table::Tombstone, Table::Barred, Table::Awaited, Table::Deferred];
 
 /// Records of what the node has agreed to. They are valid only together.
-const VOTING_TABLES: [Table; 5] =
-    [Table::Catalog, Table::Council, Table::Reservation, Table::Vote, Table::Mark];
+const VOTING_TABLES: [Table; 4] = [Table::Catalog, Table::Council, Table::Vote, Table::Mark];
 
 /// How far a database has come: enough to tell which of two is newer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -1,12 +1,19 @@
-//! A home replica's durable state for conditional writes: its reservations and its votes.
+//! A home replica's state for conditional writes: reservations in memory, votes and tickets on disk.
+//!
+//! A replica votes only under a standing reservation, so one that is lost in a restart is as safe as one that has expired.
+//! But its holder may have published already, and a rival's version would then become a conflict. So a restarted replica
+//! grants no reservation until it has heard from the members that it recently voted for, or the lost ones would have
+//! expired. A member that is in touch delivers its version by itself, and one that has long been off delays nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
+use crate::Electorate;
 use crate::message::Release;
 use crate::storage::{Result, Storage, Table, from_record, to_record};
 
@@ -34,6 +41,15 @@ struct Reservation {
     expires: Instant,
 }
 
+/// The reservations that an earlier process may have given.
+#[derive(Debug)]
+struct LostReservations {
+    /// The recent writers that this process has not heard from.
+    likely_holders: BTreeSet<NodeId>,
+    roster: u64,
+    expires: Instant,
+}
+
 /// The reservations that this node has given, and its votes.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
@@ -43,17 +59,17 @@ pub(crate) struct Fence {
     reserved_tickets: u64,
     reservations: BTreeMap<Name, Reservation>,
     expiries: BTreeSet<(Instant, Name)>,
+    lost: Option<LostReservations>,
     votes: BTreeSet<Dot>,
     vote_expiries: BTreeSet<(Instant, Dot)>,
 }
 
 impl Fence {
-    pub fn open(storage: &dyn Storage, now: Instant) -> Result<Self> {
+    pub fn open(storage: &mut dyn Storage, now: Instant) -> Result<Self> {
         let tickets = storage.record(Table::Catalog, TICKETS_KEY)?;
         let mut fence = Self { tickets: tickets.as_deref().map_or(Ok(0), from_record)?, ..Self::default() };
-        for (key, value) in storage.records(Table::Reservation)? {
-            let (attempt, roster) = from_record(&value)?;
-            fence.insert(from_record(&key)?, Reservation { attempt, roster, expires: now + RESERVATION });
+        for (key, _) in storage.records(Table::Reservation)? {
+            storage.put_record(Table::Reservation, &key, None)?;
         }
         for (key, _) in storage.records(Table::Vote)? {
             let attempt = from_record(&key)?;
@@ -63,25 +79,45 @@ impl Fence {
         Ok(fence)
     }
 
+    /// Notes that the members with recorded votes may hold a reservation from before the start of `node`.
+    pub fn handle_start(&mut self, node: NodeId, electorate: &Electorate, now: Instant) {
+        let writers = self.votes.iter().map(|attempt| attempt.origin.node);
+        let others = writers.filter(|writer| *writer != node && electorate.members.contains_key(writer));
+        self.lost = electorate.number.map(|roster| LostReservations {
+            likely_holders: others.collect(),
+            roster,
+            expires: now + RESERVATION,
+        });
+    }
+
+    pub fn handle_contact(&mut self, member: &NodeId) {
+        if let Some(lost) = &mut self.lost {
+            lost.likely_holders.remove(member);
+        }
+    }
+
+    /// Whether a silent member may still rely on a reservation from before the start.
+    pub fn may_have_lost_reservation(&self, roster: u64, now: Instant) -> bool {
+        let Some(lost) = &self.lost else { return false };
+        lost.expires > now && lost.roster == roster && !lost.likely_holders.is_empty()
+    }
+
     /// Reserves these names for an attempt, replacing earlier reservations. Returns `false` at the limit of
     /// reservations.
-    pub fn reserve(
-        &mut self,
-        storage: &mut dyn Storage,
-        names: &[&Name],
-        (attempt, roster): (Dot, u64),
-        expires: Instant,
-    ) -> Result<bool> {
+    pub fn reserve(&mut self, names: &[&Name], (attempt, roster): (Dot, u64), expires: Instant) -> bool {
         if self.reservations.len() >= MAX_RECORDS {
-            return Ok(false);
+            return false;
         }
-        let record = to_record((attempt, roster));
         for name in names {
-            self.remove(storage, name)?;
-            storage.put_record(Table::Reservation, &to_record(*name), Some(&record))?;
+            self.remove(name);
             self.insert((*name).clone(), Reservation { attempt, roster, expires });
         }
-        Ok(true)
+        true
+    }
+
+    /// The attempts that hold reservations.
+    pub fn attempts(&self) -> impl Iterator<Item = Dot> {
+        self.reservations.values().map(|reservation| reservation.attempt)
     }
 
     /// Counts a reservation for a move.
@@ -119,7 +155,7 @@ impl Fence {
 
     pub fn handle_timeout(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         while let Some((_, name)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
-            self.remove(storage, &name)?;
+            self.remove(&name);
         }
         while let Some((at, attempt)) = self.vote_expiries.first().copied() {
             if at > now && self.votes.len() <= MAX_RECORDS {
@@ -133,18 +169,17 @@ impl Fence {
     }
 
     /// Reservations of another roster are void.
-    pub fn handle_roster(&mut self, storage: &mut dyn Storage, number: Option<u64>) -> Result<()> {
+    pub fn handle_roster(&mut self, number: Option<u64>) {
         let void = self.reservations.iter().filter(|(_, r)| Some(r.roster) != number);
         let void: Vec<Name> = void.map(|(name, _)| name.clone()).collect();
-        void.iter().try_for_each(|name| self.remove(storage, name))
+        void.iter().for_each(|name| self.remove(name));
     }
 
     /// Ends the reservation of an attempt that was given up.
-    pub fn release(&mut self, storage: &mut dyn Storage, release: &Release) -> Result<()> {
+    pub fn release(&mut self, release: &Release) {
         if self.reservations.get(&release.name).is_some_and(|r| r.attempt == release.attempt) {
-            self.remove(storage, &release.name)?;
+            self.remove(&release.name);
         }
-        Ok(())
     }
 
     fn insert(&mut self, name: Name, reservation: Reservation) {
@@ -152,12 +187,10 @@ impl Fence {
         self.reservations.insert(name, reservation);
     }
 
-    fn remove(&mut self, storage: &mut dyn Storage, name: &Name) -> Result<()> {
+    fn remove(&mut self, name: &Name) {
         if let Some(old) = self.reservations.remove(name) {
             self.expiries.remove(&(old.expires, name.clone()));
-            storage.put_record(Table::Reservation, &to_record(name), None)?;
         }
-        Ok(())
     }
 
     /// The attempt that holds a valid reservation of the name, if any.
@@ -177,7 +210,7 @@ mod tests {
         let mut disk = Disk::default();
         let mut last = 0;
         for count in [1, TICKET_BLOCK + 1, TICKET_BLOCK + 2, 1] {
-            let mut fence = Fence::open(&disk, Instant::ZERO).unwrap();
+            let mut fence = Fence::open(&mut disk, Instant::ZERO).unwrap();
             for _ in 0..count {
                 fence.count_ticket(&mut disk).unwrap();
                 assert!(fence.tickets() > last);

@@ -175,8 +175,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Loads the catalog from storage. Stored reservations restart their timeouts. Dots that an earlier process left
-    /// open count as abandoned. `seed` feeds backoff and the choice of peers.
+    /// Loads the catalog from storage. Dots that an earlier process left open count as abandoned.
+    /// `seed` feeds backoff and the choice of peers.
     /// `generation` is [`DatabaseId::generation`] of fresh random bits, and identifies this process's write log.
     ///
     /// # Errors
@@ -215,6 +215,7 @@ impl Catalog {
             rng,
             config,
         };
+        catalog.fence.handle_start(catalog.config.node, step.electorate, now);
         catalog.handle_roster(step)?;
         Ok(catalog)
     }
@@ -232,7 +233,7 @@ impl Catalog {
             Request::Reserve(reserve) => self.answer_reserve(step, from, &reserve)?,
             Request::Vote(vote) => self.answer_vote(step, from, &vote)?,
             Request::Release(release) => {
-                self.fence.release(step.storage, &release)?;
+                self.fence.release(&release);
                 Response::Done
             }
             Request::Compare(compare) => Response::Compared(self.compare(step, &compare)),
@@ -290,6 +291,11 @@ impl Catalog {
         Ok(())
     }
 
+    /// Notes that a message of any kind has come from `member`.
+    pub fn handle_contact(&mut self, member: &NodeId) {
+        self.fence.handle_contact(member);
+    }
+
     /// Handles the digest of seen dots that a member announced through gossip.
     pub fn handle_announcement(
         &mut self,
@@ -301,6 +307,7 @@ impl Catalog {
         if from == self.config.node {
             return;
         }
+        self.handle_contact(&from);
         self.collect.heard(from, database, seen_digest);
         if seen_digest == self.knowledge.digest() {
             self.collect.announced(from, database, Arc::clone(self.knowledge.seen()));
@@ -340,7 +347,7 @@ impl Catalog {
     /// become void and operations restart their current stage.
     pub fn handle_roster(&mut self, step: &mut Step<'_>) -> Result<()> {
         let Electorate { number, members, standing, .. } = step.electorate;
-        self.fence.handle_roster(step.storage, *number)?;
+        self.fence.handle_roster(*number);
         if standing.is_err() && *standing != self.standing {
             let others = members.keys().filter(|member| **member != self.config.node);
             self.exchange.hurry(step.now, others.copied());
@@ -422,6 +429,11 @@ impl Catalog {
 
     pub fn seen(&self) -> &Seen {
         self.knowledge.seen()
+    }
+
+    /// The attempts that hold reservations on this replica.
+    pub fn reserved_attempts(&self) -> impl Iterator<Item = Dot> {
+        self.fence.attempts()
     }
 
     /// The digest to announce.

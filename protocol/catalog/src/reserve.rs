@@ -1,7 +1,7 @@
 //! Conditional writes (compare-and-swap): the coordinator's reservation stage, and the replica's side of it.
 //!
-//! A name has at most one reservation on a replica, and a move reserves both names at once. A reservation is durable
-//! and bound to a roster. It expires by running time, and a restart renews it in full.
+//! A name has at most one reservation on a replica, and a move reserves both names at once. A reservation is bound to a
+//! roster, and expires by running time. It is kept in memory, so it costs no commit (`fence`).
 //!
 //! Once a majority of every home list has reserved, the coordinator publishes (`publish`). Each replica then *votes*:
 //! in one transaction it stores the version, ends the reservation and records the vote, so a retry gets the same
@@ -134,7 +134,7 @@ impl Catalog {
         let is_gone =
             |list: &HomeList| list.nodes.iter().filter(|node| gone.has(node)).count() >= list.majority;
         if op.homes.iter().any(is_gone) {
-            self.release_all(step, op, &reserving)?;
+            self.release_all(step, op, &reserving);
             let head = self.head_of(step, &op.name)?;
             let refusal = match self.is_left_to_move(step, op)? {
                 true => Refusal::PreconditionFailed { head },
@@ -155,7 +155,7 @@ impl Catalog {
             op.stage = Stage::Reserving(reserving);
             return Ok(Progress::Waiting);
         }
-        self.release_all(step, op, &reserving)?;
+        self.release_all(step, op, &reserving);
         let most = RESERVE_BACKOFF.delay(reserving.attempts).as_micros() as u64;
         let usual = Duration::from_micros(most / 2 + self.rng.u64(..most));
         let mut wait = usual;
@@ -174,12 +174,12 @@ impl Catalog {
         Ok(Progress::Waiting)
     }
 
-    fn release_all(&mut self, step: &mut Step<'_>, op: &Operation, reserving: &ReservePhase) -> Result<()> {
-        let Some(attempt) = op.dot else { return Ok(()) };
+    fn release_all(&mut self, step: &Step<'_>, op: &Operation, reserving: &ReservePhase) {
+        let Some(attempt) = op.dot else { return };
         let deadline = step.now + REQUEST_TIMEOUT;
         for name in op.names() {
             let release = Release { name: name.clone(), attempt };
-            self.fence.release(step.storage, &release)?;
+            self.fence.release(&release);
             for node in op.targets.keys() {
                 // A replica that has not answered may still have reserved.
                 if !matches!(reserving.verdicts.get(node), Some(Verdict::Held | Verdict::Gone)) {
@@ -187,12 +187,11 @@ impl Catalog {
                 }
             }
         }
-        Ok(())
     }
 
     pub(crate) fn expire_reserving(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let Stage::Reserving(reserving) = op.take_stage() else { unreachable!("it is reserving") };
-        self.release_all(step, op, &reserving)?;
+        self.release_all(step, op, &reserving);
         let tally = reserving.tally(&[Verdict::Reserved, Verdict::Voted]);
         let refusal = op.too_few(step.electorate, &tally);
         self.refuse(step, op, refusal)
@@ -247,9 +246,12 @@ impl Catalog {
         if is_outranked(step, reserve)? {
             return Ok(Verdict::Gone);
         }
+        if self.fence.may_have_lost_reservation(*roster, step.now) {
+            return Ok(Verdict::Held);
+        }
         let names: Vec<&Name> = reserve.bases().map(|(name, _)| name).collect();
         let expires = step.now + self.patience.timeout(RESERVATION);
-        if !self.fence.reserve(step.storage, &names, (*attempt, *roster), expires)? {
+        if !self.fence.reserve(&names, (*attempt, *roster), expires) {
             return Ok(Verdict::Held);
         }
         if reserve.moved.is_some() {
@@ -291,7 +293,7 @@ impl Catalog {
             }
         }
         for version in vote.versions() {
-            self.fence.release(step.storage, &Release { name: version.name.clone(), attempt })?;
+            self.fence.release(&Release { name: version.name.clone(), attempt });
         }
         self.fence.voted(step.storage, attempt, step.now)?;
         Ok(true)

@@ -55,7 +55,7 @@ pub enum Table {
     Council = 1,
     /// Dots reserved by uploads that are under way, by dot.
     Open = 2,
-    /// Standing reservations of names, by name.
+    /// Reservations that a release before 0.6.0 has stored. They are deleted at the start.
     Reservation = 3,
     /// Recorded votes, by attempt.
     Vote = 4,

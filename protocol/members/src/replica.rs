@@ -92,6 +92,11 @@ impl Replica {
     pub fn handle(&mut self, storage: &mut dyn Storage, now: Instant, mut input: Input) -> Result<()> {
         self.council.advance(now);
         self.check_own_mark(storage, now, &mut input)?;
+        match &input {
+            Input::Request { from, .. } => self.catalog.handle_contact(&from.node),
+            Input::Response { from, result: Ok(_), .. } => self.catalog.handle_contact(from),
+            _ => {}
+        }
         let step = &mut Step { storage, now, electorate: &self.council.electorate() };
         let mut answer = None;
         match input {

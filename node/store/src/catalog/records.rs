@@ -10,7 +10,7 @@ use crate::database::columns::{all, one, record_at, saturate, seal};
 
 /// Whether a transaction often writes a key of this table several times. Only the last write then reaches SQLite.
 const fn is_buffered(table: Table) -> bool {
-    matches!(table, Table::Catalog | Table::Open | Table::Reservation)
+    matches!(table, Table::Catalog | Table::Open)
 }
 
 impl SqlStorage<'_> {

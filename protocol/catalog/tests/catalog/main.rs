@@ -10,4 +10,5 @@ mod history;
 mod merging;
 mod net;
 mod planted;
+mod reservations;
 mod wire;
