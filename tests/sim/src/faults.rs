@@ -182,6 +182,8 @@ pub struct Budget {
     pub network: bool,
     /// Whether processes may die and freeze.
     pub processes: bool,
+    /// Whether replicas crash between their reservation and their vote.
+    pub reservations: bool,
     /// Whether clocks may jump.
     pub clocks: bool,
     /// Whether disks may fail.
@@ -207,6 +209,7 @@ impl Default for Budget {
             losses: 1,
             network: true,
             processes: true,
+            reservations: false,
             clocks: true,
             disks: true,
             rot: false,

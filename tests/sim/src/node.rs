@@ -307,6 +307,10 @@ impl Process for Node {
         Seen::clone(self.replica.catalog().seen())
     }
 
+    fn has_reserved(&self, attempt: &Dot) -> bool {
+        self.replica.catalog().reserved_attempts().any(|reserved| reserved == *attempt)
+    }
+
     fn is_reachable(&self, node: &NodeId) -> bool {
         self.view.member(node).is_some_and(|member| member.state.is_reachable())
     }

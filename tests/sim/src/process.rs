@@ -389,6 +389,10 @@ pub trait Process: Sized + 'static {
     fn seen(&self) -> Seen {
         Seen::default()
     }
+    /// Whether it has reserved a name for this attempt.
+    fn has_reserved(&self, _: &Dot) -> bool {
+        false
+    }
     /// Whether it believes that a member can be reached.
     fn is_reachable(&self, _: &NodeId) -> bool {
         true

@@ -293,6 +293,7 @@ impl<P: Process> Run<P> {
             recodings: self.rosters.recodings,
             rebound: self.rosters.rebound,
             stayed: self.harm.stayed,
+            lost_reservations: self.harm.lost_reservations,
             busiest,
             excused,
             equal_after: self.equal_after,

@@ -8,13 +8,17 @@ use std::time::Duration;
 use kepler_types::chunk::ChunkId;
 use kepler_types::shard::Scheme;
 use kepler_types::time::Instant;
+use kepler_types::version::Dot;
 
-use super::{Options, Run, UNDO};
+use super::{Options, RESTART, Run, UNDO};
 use crate::disk::{Disk, Outage};
 use crate::faults::{Damage, Fault};
 use crate::network::Place;
 use crate::process::{Durable, Process, Word};
 use crate::rng;
+
+/// One in so many reservations of published versions is lost in a crash.
+const RESERVATION_CRASH_ONE_IN: u32 = 5;
 
 /// What is wrong just now, and what was lost.
 #[derive(Default)]
@@ -38,6 +42,8 @@ pub(super) struct Harm {
     /// Who was seen leaving, and how often one of them stayed after all.
     pub(super) leavers: BTreeSet<Place>,
     pub(super) stayed: u64,
+    /// How many replicas crashed between their reservation and their vote.
+    pub(super) lost_reservations: u64,
     /// How many faults were injected.
     pub(super) injected: u64,
 }
@@ -64,6 +70,26 @@ impl<P: Process> Run<P> {
             self.world.nodes[place].durable.lose_database();
         }
         self.world.start(place);
+    }
+
+    /// `writer` has published a version. Now and then a replica that has reserved for it crashes, and is back long before the
+    /// reservation would have expired.
+    pub(super) fn crash_before_vote(&mut self, writer: Place, attempt: &Dot) {
+        let Options { seed, nodes, budget, .. } = self.plan.options;
+        if !budget.reservations || self.healed {
+            return;
+        }
+        let mut random = rng::stream(seed, "lost reservations", self.world.counts.events);
+        for place in (0..nodes).filter(|place| *place != writer) {
+            let process = self.world.nodes[place].process.as_ref();
+            let has_reserved = process.is_some_and(|process| process.has_reserved(attempt));
+            if has_reserved && random.u32(..RESERVATION_CRASH_ONE_IN) == 0 {
+                self.world.kill(place, random.bool());
+                self.harm.lost_reservations += 1;
+                let back = self.world.now() + Duration::from_millis(random.u64(..500));
+                self.world.mark(back, RESTART + place as u64);
+            }
+        }
     }
 
     fn later(&mut self, index: usize, time: Duration) {

@@ -122,6 +122,7 @@ impl<P: Process> Run<P> {
             if !self.ledger.stored.contains_key(&version.dot) {
                 self.check_requested(&version);
                 self.crash_after_write(place, &version);
+                self.crash_before_vote(place, &version.dot);
             }
             self.ledger.stored(self.plan.options.seed, now, version);
         }

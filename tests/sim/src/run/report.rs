@@ -60,6 +60,8 @@ pub struct Report {
     /// The longest from when everything was healed until all catalogs were equal, every node having been ready and having
     /// taken a write in between.
     pub equal_after: Duration,
+    /// Replicas that crashed between their reservation and their vote.
+    pub lost_reservations: u64,
     /// Files that were moved.
     pub moved: u64,
     /// Folder jobs that finished, uploads that were completed, and locks that were granted.
@@ -104,6 +106,7 @@ impl Report {
         self.stayed += other.stayed;
         self.busiest = self.busiest.max(other.busiest);
         self.excused += other.excused;
+        self.lost_reservations += other.lost_reservations;
         self.moved += other.moved;
         self.procedures += other.procedures;
         self.equal_after = self.equal_after.max(other.equal_after);
@@ -119,7 +122,7 @@ impl fmt::Display for Report {
             f,
             "{} runs, {hours:.2} h simulated, {} faults, {} operations ({ok} ok, {fail} failed, {unknown} unknown), \
              {} rosters, {} messages ({} lost or doubled), {} forged, {} events, {} copies sent, {} owed ones delivered, {} released, \
-             {} collected, {} discarded, {} rotted, {} set aside, {} databases dropped, {} left, {} stayed after all, {} forgotten, {} given up, {} % of the cap at most in a second, {} files moved, catalogs equal {:.1} s after healing at most, {} excused, {} violations",
+             {} collected, {} discarded, {} rotted, {} set aside, {} databases dropped, {} left, {} stayed after all, {} forgotten, {} given up, {} % of the cap at most in a second, {} files moved, {} reservations lost, catalogs equal {:.1} s after healing at most, {} excused, {} violations",
             self.runs,
             self.faults,
             ok + fail + unknown,
@@ -142,6 +145,7 @@ impl fmt::Display for Report {
             self.gone[2],
             self.busiest,
             self.moved,
+            self.lost_reservations,
             self.equal_after.as_secs_f64(),
             self.excused,
             self.violations.len(),

@@ -102,6 +102,19 @@ fn every_promise_holds_where_writers_race() {
     holds(&NODES, &seeds(20, 1), Setup::default(), racing, |report| report.operations[1] > 10);
 }
 
+#[test]
+fn racing_writes_and_moves_have_one_winner_where_replicas_lose_reservations() {
+    let racing = |options: &mut Options| {
+        options.workload.every = Duration::from_millis(150);
+        options.workload.names = 2;
+        options.workload.conditional = 60;
+        options.workload.moves = Some(Duration::from_secs(2));
+        options.budget.reservations = true;
+        options.chaos = Duration::from_secs(40);
+    };
+    holds(&NODES, &seeds(60, 1), Setup::default(), racing, |report| report.operations[1] > 10);
+}
+
 /// Members are removed while they are away, leave, are forgotten, move to another zone, and return with
 /// all they had.
 #[test]

@@ -109,6 +109,16 @@ fn conflicting_locks_are_never_held_together() {
 }
 
 #[test]
+fn locks_exclude_each_other_where_replicas_lose_reservations() {
+    let crashing = |nodes, seed| {
+        let mut plan = plan(Records::Locks, nodes, seed);
+        plan.options.budget.reservations = true;
+        plan
+    };
+    sweep(NODES, &seeds(60, 1), setup_with_pages(Records::Locks), crashing, as_planned);
+}
+
+#[test]
 fn a_one_time_secret_is_used_once() {
     holds(Records::Invitations);
 }

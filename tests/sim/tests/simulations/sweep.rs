@@ -56,6 +56,7 @@ fn fulfils(options: &Options, report: &Report) -> bool {
         && report.recodings.len() >= recodings
         && (widest.is_none() || was_widest)
         && (!budget.rot || rotted > 0 && set_aside > 0)
+        && (!budget.reservations || report.lost_reservations > 0)
         && (!budget.operators || report.gone.iter().any(|members| *members > 0))
         && (workload.moves.is_none() || report.moved > 0)
         && (!workload.history && workload.records.is_none() || report.procedures > 0)
