@@ -12,6 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
 
 use kepler_api::DiskId;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
@@ -161,7 +162,27 @@ impl Sink {
         Ok(DurableFile { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
     }
 
+    /// Most of a disk's first 65,536 chunks need a new folder. Its two entries are synced beside the file, and not before it.
     fn make_durable(&mut self) -> Result<(), DiskError> {
+        let folder = self.claim.layout.folder(&self.id);
+        if folder.exists() {
+            return self.sync_and_rename(|| Ok(()));
+        }
+        create_unsynced_folder(&folder)?;
+        thread::scope(|scope| {
+            let syncing = thread::Builder::new().spawn_scoped(scope, || sync_parents(&folder));
+            self.sync_and_rename(|| match syncing {
+                Ok(syncing) => syncing.join().expect("a sync does not panic"),
+                Err(_) => sync_parents(&folder),
+            })
+        })
+    }
+
+    /// `await_parents` returns once the path to the chunk's folder is durable.
+    fn sync_and_rename(
+        &mut self,
+        await_parents: impl FnOnce() -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
         self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
         if !self.is_cached {
             // Drop the pages that were not written directly. Reusing them at once costs a third of the CPU time of fresh
@@ -184,13 +205,14 @@ impl Sink {
         }
         .map_err(DiskError::when("rename", &path))?;
         self.kept = true;
-        let synced = sync_folder(&folder);
+        let synced =
+            sync_folder(&folder).map_err(DiskError::when("sync", &folder)).and_then(|()| await_parents());
         if synced.is_err() && !has_predecessor {
             // Whether the entry will survive is unknown, and a second sync may wrongly say yes. A file that has replaced
             // another one stays, because it may be the last copy.
             let _ = fs::remove_file(&path);
         }
-        synced.map_err(DiskError::when("sync", &folder))
+        synced
     }
 
     fn note_failure(&self) {
@@ -213,16 +235,27 @@ impl Drop for Sink {
 
 /// Creates `chunks/ab/cd` and makes both entries durable.
 pub(crate) fn create_folder(folder: &Path) -> Result<(), DiskError> {
+    create_unsynced_folder(folder)?;
+    sync_parents(folder)
+}
+
+/// It never creates `chunks`, whose absence means that the disk is not mounted.
+fn create_unsynced_folder(folder: &Path) -> Result<(), DiskError> {
     let outer = folder.parent().expect("a chunk's folder has a parent");
-    let chunks = outer.parent().expect("it lies in chunks/");
-    for (path, parent) in [(outer, chunks), (folder, outer)] {
-        match fs::create_dir(path) {
-            Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-                return Err(DiskError::when("create", path)(error));
-            }
-            // Also if it existed: the thread that made it may not have synced it yet.
-            _ => sync_folder(parent).map_err(DiskError::when("sync", parent))?,
+    for path in [outer, folder] {
+        if let Err(error) = fs::create_dir(path)
+            && error.kind() != ErrorKind::AlreadyExists
+        {
+            return Err(DiskError::when("create", path)(error));
         }
+    }
+    Ok(())
+}
+
+/// Syncs `chunks/ab` and `chunks`, also if `ab` existed: the thread that made it may not have synced it yet.
+fn sync_parents(folder: &Path) -> Result<(), DiskError> {
+    for parent in folder.ancestors().skip(1).take(2) {
+        sync_folder(parent).map_err(DiskError::when("sync", parent))?;
     }
     Ok(())
 }
