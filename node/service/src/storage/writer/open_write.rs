@@ -141,6 +141,16 @@ impl Backend {
         step.await.map_err(Into::into)
     }
 
+    /// Records a file's direct links. Only people read them, so the receipt does not wait for this commit.
+    fn note_links_later(&self, dot: Dot, links: Vec<ChunkId>) {
+        let store = self.handles.store.clone();
+        self.handles.tasks.spawn(async move {
+            if let Err(error) = store.catalog().note_links(dot, &links).await {
+                warn!(version = %dot, %error, "could not record a file's direct links");
+            }
+        });
+    }
+
     /// Removes the queued copies of a version that will never be published.
     async fn forget_owed(&self, dot: Dot) {
         if let Err(error) = self.handles.store.queue().forget_owed(dot).await {
@@ -446,10 +456,8 @@ impl OpenWrite {
         match outcome {
             Outcome::Published { version, acked, wanted } => {
                 // The link of a one-chunk file was recorded with the version.
-                if links.len() > 1
-                    && let Err(error) = backend.handles.store.catalog().note_links(dot, &links).await
-                {
-                    warn!(version = %dot, %error, "could not record a file's direct links");
+                if links.len() > 1 {
+                    backend.note_links_later(dot, links);
                 }
                 let replicas = self.progress.into_replicas(&acked, wanted.min(backend.copies()));
                 Ok(Receipt::new(&version, durability, replicas))
