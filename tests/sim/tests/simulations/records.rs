@@ -160,12 +160,11 @@ fn an_upload_that_stays_open_is_found() {
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found(
-        Bug::LocksOfHeadOnly,
-        254,
-        &[Invariant::LocksExclude, Invariant::LocksLast],
-        runner(Records::Locks, 5),
-    );
+    found(Bug::LocksOfHeadOnly, 59, &[Invariant::LocksExclude, Invariant::LocksLast], |seed| {
+        let mut plan = plan(Records::Locks, 3, seed);
+        plan.options.usual.delay = 100_000;
+        run(&plan, setup(Records::Locks))
+    });
 }
 
 #[test]
