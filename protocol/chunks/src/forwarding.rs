@@ -1,12 +1,16 @@
-//! When a chunk crosses the writer's uplink only once.
+//! When a chunk crosses the writer's link only once.
 //!
-//! The writer sends the chunk to one owner, the *source*. Once that has synced it, the writer tells the other distant owners
+//! The writer sends the chunk to one owner, the *source*. Once that has synced it, the writer tells the other owners
 //! to fetch it from there. Each of them acknowledges to the writer itself, so [`crate::quorum`] counts exactly the copies that
 //! their holders have synced. Whenever forwarding fails or is too slow, the writer sends the copy directly.
+//!
+//! Distant owners share the writer's uplink, so they form a chain whenever that is narrow. Owners in the local network form one
+//! only while chunks queue for a full link, because the second hop costs them processor time and delays a single chunk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kepler_types::fitness::Responsiveness;
 use kepler_types::level;
 use kepler_types::level::Level;
 use kepler_types::link::{Direction, Link};
@@ -26,6 +30,12 @@ const SILENCE: Duration = Duration::from_secs(2);
 /// differ by less.
 const MUCH_SLOWER: u64 = 8;
 
+/// The same in the local network, where the source must not be a member with a slower port.
+const MUCH_SLOWER_NEARBY: u64 = 3;
+
+/// If the local links together move more bytes a second than 2.5 Gbit/s carry, processors and disks are the limit.
+const FASTEST_FULL_LINK: u64 = 350_000_000;
+
 /// A member that is to get a copy.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
@@ -34,6 +44,9 @@ pub struct Target {
     pub link: Link,
     /// Whether that link runs through a relay.
     pub is_relayed: bool,
+    /// Whether it runs on the writer's machine, so that its copy crosses no link.
+    pub is_on_same_machine: bool,
+    pub responsiveness: Responsiveness,
     /// The level that it announces.
     pub level: Level,
 }
@@ -55,14 +68,16 @@ pub struct ForwardingState {
 }
 
 impl ForwardingState {
-    /// The chain for a chunk of so many bytes, if one saves time on the uplink.
+    /// The chain for a chunk of so many bytes, if one saves time on the writer's link.
     pub fn plan(&self, now: Instant, bytes: u64, targets: &[Target]) -> Option<Chain> {
-        let is_worth_it = |target: &&Target| {
-            let Target { link, .. } = target;
-            let is_narrow = link.send_time(bytes).is_none_or(|time| time >= link.shortest_round_trip() * 2);
-            bytes >= MIN_BYTES && link.is_distant() && is_narrow && !link.is_lagging(now)
-        };
-        let targets: Vec<&Target> = targets.iter().filter(is_worth_it).collect();
+        if bytes < MIN_BYTES {
+            return None;
+        }
+        self.best_chain(now, &behind_narrow_uplink(now, bytes, targets))
+            .or_else(|| self.best_chain(now, &behind_full_link(bytes, targets)))
+    }
+
+    fn best_chain(&self, now: Instant, targets: &[&Target]) -> Option<Chain> {
         let chains = targets.iter().filter_map(|source| {
             let follows = |target: &&&Target| {
                 target.node != source.node
@@ -91,6 +106,29 @@ impl ForwardingState {
     }
 }
 
+/// The distant targets for which sending a chunk takes longer than the round trips of a second hop.
+fn behind_narrow_uplink(now: Instant, bytes: u64, targets: &[Target]) -> Vec<&Target> {
+    let is_worth_it = |link: &Link| {
+        let is_narrow = link.send_time(bytes).is_none_or(|time| time >= link.shortest_round_trip() * 2);
+        link.is_distant() && is_narrow && !link.is_lagging(now)
+    };
+    targets.iter().filter(|target| is_worth_it(&target.link)).collect()
+}
+
+/// The prompt targets in the local network, if a chunk would queue behind others on its way to them.
+fn behind_full_link(bytes: u64, targets: &[Target]) -> Vec<&Target> {
+    let is_nearby = |target: &&Target| {
+        !target.is_on_same_machine
+            && !target.link.is_distant()
+            && target.link.rate(Direction::Send).is_some()
+            && target.responsiveness == Responsiveness::Prompt
+    };
+    let nearby: Vec<&Target> = targets.iter().filter(is_nearby).collect();
+    let queued: u64 = nearby.iter().map(|target| target.link.half(Direction::Send).queued).sum();
+    let rate: u64 = nearby.iter().filter_map(|target| target.link.rate(Direction::Send)).sum();
+    if queued >= bytes && rate <= FASTEST_FULL_LINK { nearby } else { Vec::new() }
+}
+
 /// Whether a follower that has waited for its source `since` then should get its copy directly instead.
 pub fn should_bypass(now: Instant, since: Instant, source: &Link, follower: &Link) -> bool {
     let moved = source.half(Direction::Send).moved.map_or(since, |moved| moved.max(since));
@@ -110,8 +148,9 @@ pub fn patience(bytes: u64, first_hop: Duration, source: &Link) -> Duration {
 }
 
 fn is_much_slower(source: &Link, follower: &Link) -> bool {
+    let factor = if source.is_distant() { MUCH_SLOWER } else { MUCH_SLOWER_NEARBY };
     let rates = source.rate(Direction::Send).zip(follower.rate(Direction::Send));
-    rates.is_some_and(|(source, follower)| source.saturating_mul(MUCH_SLOWER) < follower)
+    rates.is_some_and(|(source, follower)| source.saturating_mul(factor) < follower)
 }
 
 #[cfg(test)]
@@ -134,7 +173,14 @@ mod tests {
             meter.begin(NOW);
             meter.add(NOW + Duration::from_secs(1), rate);
         }
-        Target { node: id(name), link, is_relayed: false, level: level::FORWARDING }
+        Target {
+            node: id(name),
+            link,
+            is_relayed: false,
+            is_on_same_machine: false,
+            responsiveness: Responsiveness::Prompt,
+            level: level::FORWARDING,
+        }
     }
 
     fn homes() -> [Target; 2] {
@@ -164,6 +210,30 @@ mod tests {
         );
         assert_eq!(ForwardingState::default().plan(NOW, MIN_BYTES - 1, &homes()), None, "a small chunk");
         assert_eq!(source(&homes()[..1]), None, "one copy");
+    }
+
+    /// A member in the local network, to which a chunk is on its way at so many MB/s.
+    fn busy(name: &str, megabytes: u64) -> Target {
+        let mut target = target(name, 1, Some(megabytes * 1_000_000));
+        target.link.half_mut(Direction::Send).queued = CHUNK;
+        target
+    }
+
+    #[test]
+    fn local_owners_form_a_chain_only_while_chunks_queue_for_a_full_link() {
+        let gigabit = [busy("b", 57), busy("c", 57)];
+        assert_eq!(source(&gigabit), Some(id("b")));
+        assert_eq!(source(&["b", "c"].map(|name| target(name, 1, Some(57_000_000)))), None, "one photo");
+        assert_eq!(source(&[busy("b", 400), busy("c", 400)]), None, "ten gigabits");
+        assert_eq!(source(&gigabit.map(|target| Target { is_on_same_machine: true, ..target })), None);
+    }
+
+    #[test]
+    fn a_local_owner_never_waits_for_a_slow_or_distant_source() {
+        let c = busy("c", 57);
+        assert_eq!(source(&[busy("b", 11), c]), Some(id("c")));
+        assert_eq!(source(&[Target { responsiveness: Responsiveness::Late, ..busy("b", 57) }, c]), None);
+        assert_eq!(source(&[target("b", 40, Some(30_000_000)), c]), None);
     }
 
     #[test]

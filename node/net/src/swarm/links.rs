@@ -145,7 +145,7 @@ impl Links {
     pub fn upload_depth(&self, chunk_bytes: u64, usual: usize) -> usize {
         let links = self.in_use(Direction::Send);
         let chunk_bytes = chunk_bytes.clamp(1, MIN_WINDOW);
-        let may_forward = links.iter().filter(|link| link.is_distant()).count() > 1;
+        let may_forward = links.len() > 1;
         let hops = if may_forward && self.forwarding().is_working(self.now()) { 2 } else { 1 };
         let depth = |link: &link::Link| {
             let filling = usual as u64 + link.bandwidth_delay(Direction::Send) / chunk_bytes;

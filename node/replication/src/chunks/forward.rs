@@ -7,6 +7,7 @@ use kepler_api::LinkPath;
 use kepler_chunks::forwarding;
 use kepler_chunks::forwarding::{Chain, Target};
 use kepler_net::swarm::{PeerError, Refusal, Ticket};
+use kepler_types::fitness::Responsiveness;
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
 use kepler_types::sliced::SlicedChunk;
@@ -44,12 +45,22 @@ impl Chunks {
         let view = self.view();
         let links = swarm.links();
         let paths = swarm.paths().links();
+        let own_address = view.member(&self.me()).map(|me| (me.metadata.addr, me.metadata.local));
         // Held until the chunk is queued on its link, so that the next chunk sees it there.
         let forwarding = links.forwarding();
         let peers = targets.iter().filter(|node| **node != self.me()).filter_map(|node| {
             let link = links.to(*node).measured();
             let is_relayed = paths.get(node) == Some(&LinkPath::Relayed);
-            Some(Target { node: *node, link, is_relayed, level: view.member(node)?.metadata.level })
+            let metadata = &view.member(node)?.metadata;
+            Some(Target {
+                node: *node,
+                link,
+                is_relayed,
+                is_on_same_machine: metadata.addr.is_loopback()
+                    || own_address == Some((metadata.addr, metadata.local)),
+                responsiveness: Responsiveness::of(view.fitness(node), &link, links.now()),
+                level: metadata.level,
+            })
         });
         let Some(Chain { source, followers }) = forwarding.plan(links.now(), bytes, &Vec::from_iter(peers))
         else {
