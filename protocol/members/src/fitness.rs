@@ -8,6 +8,7 @@
 //! While it is needed, it is unfit only as long as it cannot work at all.
 
 mod pings;
+mod slower_peers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -89,6 +90,7 @@ pub struct FitnessMonitor {
     symptoms: Vec<(Fitness, Instant)>,
     speed: Speed,
     pings: Pings,
+    slower: BTreeSet<NodeId>,
     ticked: Instant,
 }
 
@@ -101,6 +103,7 @@ impl FitnessMonitor {
             symptoms: Vec::new(),
             speed: Speed::default(),
             pings: Pings::default(),
+            slower: BTreeSet::new(),
             ticked: now,
         }
     }
@@ -112,7 +115,9 @@ impl FitnessMonitor {
             self.symptoms.clear();
         }
         self.ticked = now;
-        self.pings.handle_tick(self.me, observed);
+        let slower = slower_peers::find(observed, &Vec::from_iter(self.peers(observed)));
+        self.slower = slower.certain;
+        self.pings.handle_tick(self.me, observed, &slower.suspected);
         let rates = self.peers(observed).filter_map(|peer| (observed.link)(peer).unthrottled_rate());
         self.speed = Speed { commit: observed.disk.usual_commit, bytes_per_second: rates.max() };
         let is_needed = observed.roster.is_some_and(|roster| roster.relies_on(self.me, observed.view));
@@ -143,6 +148,11 @@ impl FitnessMonitor {
     /// The members that gossip, but have answered no ping for a while. One answer ends that.
     pub fn unreached(&self) -> BTreeSet<NodeId> {
         self.pings.unreached().collect()
+    }
+
+    /// Whether a peer answers much later than the quickest majority. Record it with [`Link::set_slower`] after each tick.
+    pub fn is_slower(&self, peer: &NodeId) -> bool {
+        self.slower.contains(peer)
     }
 
     fn note_symptoms(&mut self, observed: &Observations<'_>, is_needed: bool) {

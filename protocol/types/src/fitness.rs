@@ -3,10 +3,14 @@
 //! Fitness decides who is asked and awaited. It never changes a quorum, the ring, eviction or removal. Deletions, receipts and
 //! conversion ignore it, and await every member that gossips.
 
+mod answer_times;
+
 use std::time::Duration;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
+pub use self::answer_times::AnswerTime;
+pub(crate) use self::answer_times::AnswerTimes;
 use crate::link::Link;
 use crate::time::Instant;
 
@@ -82,11 +86,27 @@ pub struct Speed {
     pub bytes_per_second: Option<u64>,
 }
 
+impl AnswerTime {
+    /// Of the requests that need no disk.
+    pub fn of_round_trips(link: &Link, now: Instant) -> Option<Self> {
+        link.round_trips.figures(now, link.round_trip()?)
+    }
+
+    /// Of the small copies that the peer has stored.
+    pub fn of_small_copies(link: &Link, now: Instant) -> Option<Self> {
+        link.small_copies.figures(now, link.usual_small_copy?)
+    }
+}
+
 /// What a request can expect of a peer. Copies, shards, references, names and listings all go by this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Responsiveness {
     /// It is asked and awaited.
     Prompt,
+    /// It is much slower than the quickest majority, so reads prefer the others. It may not fall behind, so writes await it.
+    Slower,
+    /// It is much slower than the quickest majority, and is awaited only if it is needed.
+    Outpaced,
     /// It says that it is slow, or it is regularly late. It is awaited only if it is needed.
     Late,
     /// It says that it is unfit. It gets a client's chunks only if it is needed.
@@ -104,9 +124,18 @@ impl Responsiveness {
             Self::Unfit
         } else if !fitness.is_fit() || link.is_lagging(now) {
             Self::Late
+        } else if link.is_outpaced() {
+            Self::Outpaced
+        } else if link.is_slower() {
+            Self::Slower
         } else {
             Self::Prompt
         }
+    }
+
+    /// Whether a write that has its majority still waits for the peer.
+    pub const fn is_awaited(self) -> bool {
+        matches!(self, Self::Prompt | Self::Slower)
     }
 }
 

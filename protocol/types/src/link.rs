@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use crate::fitness::AnswerTimes;
 use crate::time::Instant;
 
 /// Bytes of large chunks that may always be in flight to or from one peer: two chunks of the default size, so that the link
@@ -28,9 +29,6 @@ const ASSUMED_RATE: u64 = 10_000_000;
 
 /// A link whose shortest round trip is at least this leaves the local network.
 const DISTANT: Duration = Duration::from_millis(10);
-
-/// The shortest round trip is that of the last one or two such periods, so that it can rise when a machine moves.
-const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(60);
 
 /// How long a replica may send nothing before a second one is asked, beyond four round trips.
 pub const HEDGE_AFTER: Duration = Duration::from_millis(400);
@@ -163,9 +161,9 @@ pub struct Link {
     unthrottled: Meter,
     /// Smoothed, including time in queues.
     round_trip: Option<Duration>,
-    /// The shortest round trips of the present period and the one before.
-    shortest: [Option<Duration>; 2],
-    period_began: Instant,
+    pub(crate) round_trips: AnswerTimes,
+    pub(crate) small_copies: AnswerTimes,
+    pub(crate) usual_small_copy: Option<Duration>,
     read_failed: Option<Instant>,
     /// Late copies in a row, and when the last one was counted.
     late: Option<(u32, Instant)>,
@@ -176,6 +174,8 @@ pub struct Link {
     /// The bytes that writes have left out and the peer cannot have received yet, and when they were counted.
     skipped: (u64, Instant),
     is_unreached: bool,
+    is_slower: bool,
+    may_fall_behind: bool,
 }
 
 impl Link {
@@ -224,6 +224,26 @@ impl Link {
         self.is_unreached = is_unreached;
     }
 
+    /// Whether the peer answers much later than the quickest majority.
+    pub const fn is_slower(&self) -> bool {
+        self.is_slower
+    }
+
+    /// Records how the peer compares with the others.
+    pub const fn set_slower(&mut self, is_slower: bool) {
+        self.is_slower = is_slower;
+    }
+
+    /// Records whether further copies for the peer may be left to the queue.
+    pub const fn set_may_fall_behind(&mut self, may_fall_behind: bool) {
+        self.may_fall_behind = may_fall_behind;
+    }
+
+    /// Whether writes go on without the peer, because it is slower and may fall behind.
+    pub const fn is_outpaced(&self) -> bool {
+        self.is_slower && self.may_fall_behind
+    }
+
     /// The smoothed round trip, once measured.
     pub const fn round_trip(&self) -> Option<Duration> {
         self.round_trip
@@ -237,15 +257,18 @@ impl Link {
 
     /// A request was answered after `took`, which includes the peer's work: the round trip is at most that.
     pub fn handle_answer(&mut self, now: Instant, took: Duration) {
-        if now.since(self.period_began) >= ROUND_TRIP_PERIOD {
-            (self.shortest, self.period_began) = ([None, self.shortest[0]], now);
-        }
-        self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
+        self.round_trips.add(now, took);
+    }
+
+    /// The peer has synced a small chunk after `took`.
+    pub fn handle_small_copy(&mut self, now: Instant, took: Duration) {
+        self.usual_small_copy = Some(self.usual_small_copy.map_or(took, |usual| (usual * 7 + took) / 8));
+        self.small_copies.add(now, took);
     }
 
     /// The round trip without time in queues; zero until it is measured.
     pub fn shortest_round_trip(&self) -> Duration {
-        self.shortest.into_iter().flatten().min().unwrap_or_default()
+        self.round_trips.shortest().unwrap_or_default()
     }
 
     /// Whether the link leaves the local network, so that it shares an uplink with other traffic.

@@ -124,6 +124,11 @@ impl Chunks {
         let started = store.now();
         let result = swarm.push(target, chunk, dots).await;
         self.count(Direction::Out, Purpose::Client, result.is_ok().then_some(bytes as u64), started);
-        result.map(|()| store.now().since(started))
+        result?;
+        let took = store.now().since(started);
+        if bytes <= SMALL_BYTES {
+            swarm.links().to(target).record(|link, now| link.handle_small_copy(now, took));
+        }
+        Ok(took)
     }
 }

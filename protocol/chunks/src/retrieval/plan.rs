@@ -147,7 +147,8 @@ impl Retrieval {
         // One data shard at a time counts as a single byte on an unmeasured link, which would else never be tried.
         let is_trial = shard.is_some() && !is_parity && !is_measured && half.queued == 0;
         let sickness = match cluster.responsiveness(node) {
-            Responsiveness::Prompt => Duration::ZERO,
+            // The link's own figures show how much slower it is.
+            Responsiveness::Prompt | Responsiveness::Slower | Responsiveness::Outpaced => Duration::ZERO,
             Responsiveness::Late => HEDGE_AFTER,
             Responsiveness::Unfit => HUNG_COST,
             Responsiveness::Unreached => SUSPECT_COST,

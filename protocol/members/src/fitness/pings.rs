@@ -3,7 +3,7 @@
 //! Gossip uses small datagrams, so it notices neither a blocked TCP port nor a path that loses large packets. One ping a
 //! minute is padded beyond one packet, as Ceph's heartbeats are.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use kepler_types::fitness::Speed;
@@ -19,6 +19,9 @@ pub const PING_WITHIN: Duration = Duration::from_secs(5);
 const EVERY: Duration = Duration::from_secs(5);
 const IDLE_EVERY: Duration = Duration::from_secs(15);
 const RETRY_EVERY: Duration = Duration::from_secs(2);
+
+/// The same while it is open whether a peer is slower than the others.
+const SUSPECTED_EVERY: Duration = Duration::from_millis(10);
 
 /// The time between two padded pings of a peer that answers.
 const PADDED_EVERY: Duration = Duration::from_secs(60);
@@ -70,7 +73,7 @@ impl PingedPeer {
 }
 
 impl Pings {
-    pub fn handle_tick(&mut self, me: NodeId, observed: &Observations<'_>) {
+    pub fn handle_tick(&mut self, me: NodeId, observed: &Observations<'_>, suspected: &BTreeSet<NodeId>) {
         let Observations { now, view, link, disk, .. } = *observed;
         self.peers.retain(|id, _| view.member(id).is_some_and(|member| member.state.is_reachable()));
         // An unset clock prevents connections, and health names that cause.
@@ -86,7 +89,7 @@ impl Pings {
                 peer.excuse(moved);
             }
         }
-        self.send_due(now, if disk.is_idle { IDLE_EVERY } else { EVERY });
+        self.send_due(now, if disk.is_idle { IDLE_EVERY } else { EVERY }, suspected);
     }
 
     pub fn poll(&mut self) -> Option<Ping> {
@@ -124,14 +127,20 @@ impl Pings {
     }
 
     /// Pings the peers that have waited longest.
-    fn send_due(&mut self, now: Instant, every: Duration) {
+    fn send_due(&mut self, now: Instant, every: Duration, suspected: &BTreeSet<NodeId>) {
         let rounds = u32::try_from(self.peers.len().div_ceil(AT_ONCE)).unwrap_or(u32::MAX);
         let awaited = self.peers.values().filter(|peer| peer.is_awaited).count();
-        let is_due = |peer: &PingedPeer| {
-            let pause = if peer.lost.is_some() { RETRY_EVERY } else { every };
+        let is_due = |id: &NodeId, peer: &PingedPeer| {
+            let pause = if peer.lost.is_some() {
+                RETRY_EVERY
+            } else if suspected.contains(id) {
+                SUSPECTED_EVERY
+            } else {
+                every
+            };
             !peer.is_awaited && peer.sent.is_none_or(|sent| now.since(sent) >= pause * rounds)
         };
-        let mut due: Vec<_> = self.peers.iter_mut().filter(|(_, peer)| is_due(peer)).collect();
+        let mut due: Vec<_> = self.peers.iter_mut().filter(|(id, peer)| is_due(id, peer)).collect();
         due.sort_by_key(|(_, peer)| peer.sent);
         for (id, peer) in due.into_iter().take(AT_ONCE.saturating_sub(awaited)) {
             // A small ping could pass where the lost one did not.

@@ -1,3 +1,5 @@
+mod slower_peers;
+
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_testkit::samples::member;
 use kepler_types::fitness::Fitness::{CutOff, Fit, HungDisk, SlowDisk, SlowLinks};
@@ -19,6 +21,8 @@ struct Home {
     now: Instant,
     roster: Roster,
     states: Vec<State>,
+    /// The address of every member.
+    address: [u8; 4],
     /// What the peers say of themselves.
     verdicts: Vec<(NodeId, Fitness)>,
     links: Vec<Link>,
@@ -50,6 +54,7 @@ impl Home {
             now: Instant::ZERO,
             roster,
             states: vec![State::Alive; members],
+            address: [192, 0, 2, 1],
             verdicts: Vec::new(),
             links: vec![Link::default(); members],
             disk: DiskObservations::default(),
@@ -66,8 +71,11 @@ impl Home {
             for (_, peer) in self.timeouts.extract_if(.., |(due, _)| *due <= now) {
                 self.monitor.handle_ping_result(now, peer, None);
             }
-            let members = self.states.iter().enumerate();
-            let view = View::without_ring(members.map(|(index, state)| member(id(index).as_str(), *state)));
+            let view = View::without_ring(self.states.iter().enumerate().map(|(index, state)| {
+                let mut member = member(id(index).as_str(), *state);
+                member.metadata.addr = self.address.into();
+                member
+            }));
             let view = view.with_fitness(self.verdicts.iter().copied());
             let link = |peer: NodeId| self.links[peer.as_str()[1..].parse::<usize>().unwrap()];
             let roster = Some(&self.roster);
