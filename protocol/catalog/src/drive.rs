@@ -80,7 +80,7 @@ impl Catalog {
         let mine = list.nodes.contains(&self.config.node) && step.electorate.may_vote();
         let mut others: Vec<NodeId> = op.targets.keys().copied().collect();
         self.rng.shuffle(&mut others);
-        others.sort_by_key(|node| (!self.is_reachable(node), self.lagging.contains(node)));
+        others.sort_by_key(|node| (!self.is_reachable(node), self.lagging.get(node)));
         for node in others.iter().skip(list.majority - usize::from(mine)) {
             op.targets.entry(*node).or_default().not_before = Some(step.now + HEDGE);
         }

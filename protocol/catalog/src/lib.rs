@@ -162,7 +162,7 @@ pub struct Catalog {
     /// The members that gossip shows as reachable; `None` before the first view.
     reachable: Option<BTreeSet<NodeId>>,
     /// Members that a request waits for only if it needs them.
-    lagging: BTreeSet<NodeId>,
+    lagging: BTreeMap<NodeId, Responsiveness>,
     /// Those of them that answer no ping, so that a request which needs them fails at once.
     unreached: BTreeSet<NodeId>,
     patience: Patience,
@@ -205,7 +205,7 @@ impl Catalog {
             audit: audit::Auditor::open(step, &config)?,
             review: history::review::Reviewer::open(step, &config)?,
             reachable: None,
-            lagging: BTreeSet::new(),
+            lagging: BTreeMap::new(),
             unreached: BTreeSet::new(),
             patience: Patience::Usual,
             standing: Ok(()),
@@ -338,7 +338,7 @@ impl Catalog {
 
     /// These members are not prompt. They are still sent every version, and still count where they are needed.
     pub fn handle_lagging(&mut self, members: &BTreeMap<NodeId, Responsiveness>) {
-        self.lagging = members.keys().copied().collect();
+        self.lagging = members.clone();
         let unreached = members.iter().filter(|(_, it)| **it == Responsiveness::Unreached);
         self.unreached = unreached.map(|(member, _)| *member).collect();
     }

@@ -326,7 +326,7 @@ impl Catalog {
         let settled = |node: &NodeId| {
             publishing.acks.has(node)
                 || publishing.refused.contains(node)
-                || self.lagging.contains(node)
+                || !self.is_awaited(node)
                 || op.targets.get(node).is_some_and(|target| target.failures > 0)
         };
         let everybody = op.targets.keys().all(settled);
@@ -340,9 +340,27 @@ impl Catalog {
             op.stage = Stage::Publishing(publishing);
             return Ok(Progress::Waiting);
         }
+        self.send_remaining_votes(step, op, &publishing);
         let acked = publishing.acks.nodes();
         let wanted = op.wanted();
         Ok(self.complete(op, Outcome::Published { version: publishing.version, acked, wanted }))
+    }
+
+    fn is_awaited(&self, node: &NodeId) -> bool {
+        self.lagging.get(node).is_none_or(|responsiveness| responsiveness.is_awaited())
+    }
+
+    /// A conditional write can end before a slow replica has answered its reservation. Without the vote, that replica would
+    /// lack the version, and keep the name reserved.
+    fn send_remaining_votes(&mut self, step: &Step<'_>, op: &Operation, publishing: &PublishPhase) {
+        let (Some(roster), Some(verdicts)) = (op.number, &publishing.verdicts) else { return };
+        for node in op.targets.keys() {
+            if !verdicts.contains_key(node) && !self.is_awaited(node) {
+                let vote =
+                    Vote { roster, version: publishing.version.clone(), ended: publishing.ended.clone() };
+                self.request(*node, Request::Vote(vote), step.now + REQUEST_TIMEOUT, Purpose::Nothing);
+            }
+        }
     }
 
     /// Stores pushed versions. The response counts toward a quorum only if this node may vote under the same roster.

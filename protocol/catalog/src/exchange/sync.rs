@@ -6,6 +6,7 @@
 //!
 //! A lagging member counts as silent from the start if the others suffice, and is asked after all if one of them is late.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -133,10 +134,13 @@ impl Catalog {
         self.advance_sync(step, round)
     }
 
-    /// Leaves out as many lagging members as the round can do without.
+    /// Leaves out as many lagging members as the round can do without, the worst first.
     fn spare_lagging(&self, step: &Step<'_>, round: &mut Round) {
         let dispensable = smallest_majority(step).unwrap_or(0).saturating_sub(round.silent.len() + 1);
-        round.spared = round.heard.intersection(&self.lagging).take(dispensable).copied().collect();
+        let mut lagging =
+            Vec::from_iter(self.lagging.iter().filter(|(member, _)| round.heard.contains(member)));
+        lagging.sort_by_key(|(_, responsiveness)| Reverse(**responsiveness));
+        round.spared = lagging.into_iter().take(dispensable).map(|(member, _)| *member).collect();
         round.heard = &round.heard - &round.spared;
         round.silent.extend(&round.spared);
     }

@@ -699,3 +699,28 @@ fn a_listing_does_not_count_on_an_unreached_member() {
     net.cut.extend([(1, 0)]);
     assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Local));
 }
+
+#[test]
+fn a_write_awaits_a_slower_member_unless_it_is_outpaced_and_all_awaits_both() {
+    let fewest_acks = |responsiveness, durability| {
+        let mut net = beside_sick_member(responsiveness);
+        let acks =
+            (0..20).map(|number| match net.put(0, &name("x"), number, Precondition::None, durability) {
+                Outcome::Published { acked, .. } => acked.len(),
+                other => panic!("{other:?}"),
+            });
+        acks.min().unwrap()
+    };
+    assert_eq!(fewest_acks(Responsiveness::Slower, QUORUM), 3);
+    assert_eq!(fewest_acks(Responsiveness::Outpaced, QUORUM), 2);
+    assert_eq!(fewest_acks(Responsiveness::Outpaced, Durability::All), 3);
+}
+
+#[test]
+fn an_outpaced_member_gets_a_conditional_write_that_ends_before_its_first_answer() {
+    let mut net = beside_sick_member(Responsiveness::Outpaced);
+    net.cut.extend([(2, 0), (2, 1), (1, 2)]);
+    let written = dot_of(&net.put(0, &name("x"), 1, Precondition::Absent, QUORUM));
+    net.run_for(Duration::from_millis(100));
+    assert!(net.nodes[2].storage.survivor(&written).unwrap().is_some());
+}
