@@ -15,7 +15,8 @@ use kepler_types::node_id::NodeId;
 use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
 use crate::health::margin::is_coded;
-use crate::health::{filling, verb};
+use crate::health::work::OWED_FOR_LONG_SECS;
+use crate::health::{filling, roughly, verb};
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
     let mut answer = match facts.roster {
@@ -38,6 +39,9 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
             _ => FilesAnswer::new(Unknown, Warn, text),
         };
     }
+    if let Some(text) = backlog(machines, health) {
+        answer.text += &format!(" {text}");
+    }
     match (health.backups, facts.last_backup) {
         (None, _) => {}
         (Some(0), _) => answer.text += " There is no backup.",
@@ -49,6 +53,24 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         answer.tone = answer.tone.max(Warn);
     }
     answer
+}
+
+/// The sentence about machines that do not keep up with their copies.
+fn backlog(machines: &Machines, health: &Health) -> Option<String> {
+    let mut behind = BTreeSet::new();
+    let mut oldest_secs = None;
+    for node in health.nodes.iter().filter(|node| node.queue_oldest_secs >= Some(OWED_FOR_LONG_SECS)) {
+        let owed_to = BTreeSet::from_iter(node.margin.iter().flat_map(|margin| &margin.owed_to).copied());
+        // The oldest copy may be for a machine that cannot take it, which the summary says elsewhere.
+        let obstacles = [&machines.away, &machines.full, &machines.unwritable];
+        if !owed_to.is_empty() && obstacles.iter().all(|machines| machines.is_disjoint(&owed_to)) {
+            behind.extend(owed_to);
+            oldest_secs = oldest_secs.max(node.queue_oldest_secs);
+        }
+    }
+    let time = roughly(oldest_secs?.saturating_mul(1_000));
+    let up_to = if behind.len() > 1 { "up to " } else { "" };
+    Some(format!("{} {up_to}{time} behind with new files.", they_are(&behind)))
 }
 
 /// The sentences about machines that were restored, and whose later files no other machine has.

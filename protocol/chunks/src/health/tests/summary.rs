@@ -402,3 +402,23 @@ fn a_failed_check_for_a_restore_is_reported_and_no_release_is_advised() {
     assert!(report.health.problems[problem].text.contains("bad sector"));
     assert!(!format!("{report:?}").contains("release"), "{report:?}");
 }
+
+#[test]
+fn a_slower_machine_is_named_only_once_it_falls_behind() {
+    let summary = |down: &[_], oldest_secs| {
+        let health = health(3, down, |index, node| {
+            if index == 0 {
+                node.queue_depth = 40;
+                node.queue_oldest_secs = Some(oldest_secs);
+                node.margin = Some(MarginReport { owed_to: vec![id("n2")], ..MarginReport::default() });
+            }
+        });
+        report(&roster(3, 3), health, 1 << 30).summary
+    };
+    let keeping_up = summary(&[], 5);
+    assert_eq!((keeping_up.tone, keeping_up.files.state), (SummaryTone::Good, FilesState::Safe));
+    assert!(!keeping_up.files.text.contains("n2"), "{keeping_up:?}");
+    let behind = summary(&[], 720);
+    assert!(behind.files.text.contains("n2 is 12 minutes behind with new files."), "{behind:?}");
+    assert!(!summary(&[2], 720).files.text.contains("behind"));
+}
