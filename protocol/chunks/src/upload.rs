@@ -5,6 +5,7 @@
 //! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
 //!    If the roster has changed meanwhile, all are placed again ([`Progress::check_roster`]).
 //! 2. Hints for the owners that lack a replica are queued on disk, so that they survive a crash.
+//!    Unless the write is `fast`, the last of them may share the commit of step 3.
 //! 3. The catalog publishes the version, which makes the file visible. From here on the catalog owns the dot. If it
 //!    refuses, it *closes* the dot: it records that no version will ever have it.
 //!    The exception is [`Refusal::Unknown`], after which the version may still appear.
@@ -146,7 +147,7 @@ impl Progress {
         self.owed.len()
     }
 
-    /// Takes the hints, for the caller to queue on disk. All must be queued before the version is published. The caller may
+    /// Takes the hints, for the caller to queue on disk. All must be queued before the client is answered. The caller may
     /// also take them earlier, so that memory does not grow with the file.
     pub fn take_owed(&mut self) -> Vec<OwedCopy> {
         std::mem::take(&mut self.owed)

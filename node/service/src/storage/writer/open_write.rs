@@ -9,11 +9,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::future::try_join;
 use futures::stream::FuturesOrdered;
+use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::Durability;
 use kepler_catalog::command::{Command, Outcome, Precondition};
-use kepler_chunks::upload::{Progress, Rest, RosterCheck};
+use kepler_chunks::upload::{OwedCopy, Progress, Rest, RosterCheck};
 use kepler_replication::Handles;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, PlacedChunk, Source};
@@ -149,6 +150,14 @@ impl Backend {
                 warn!(version = %dot, %error, "could not record a file's direct links");
             }
         });
+    }
+
+    async fn queue(&self, owed: Vec<OwedCopy>) -> Result<(), WriteError> {
+        if !owed.is_empty() {
+            self.handles.store.queue().enqueue(owed).await?;
+            self.queue_grew.notify_one();
+        }
+        Ok(())
     }
 
     /// Removes the queued copies of a version that will never be published.
@@ -364,12 +373,7 @@ impl OpenWrite {
     }
 
     async fn queue_owed(&mut self) -> Result<(), WriteError> {
-        let owed = self.progress.take_owed();
-        if !owed.is_empty() {
-            self.backend.handles.store.queue().enqueue(owed).await?;
-            self.backend.queue_grew.notify_one();
-        }
-        Ok(())
+        self.backend.queue(self.progress.take_owed()).await
     }
 
     /// Gives the stored `content` the durability of the current roster, and queues the remaining owed copies.
@@ -397,6 +401,8 @@ impl OpenWrite {
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
         let backend = self.backend.clone();
+        // A `fast` version without queued copies counts as replicated, so those must be committed first.
+        let owed = if self.durability == Durability::Fast { Vec::new() } else { self.progress.take_owed() };
         let secured = match stored {
             Ok(stored) => {
                 let secured = backend.unless_stalled(self.began, pin!(self.secure(&stored.content))).await;
@@ -422,11 +428,13 @@ impl OpenWrite {
             by,
             within: self.time_left().max(PUBLISH_WITHIN),
         };
-        let outcome = match backend.catalog.command(command).await {
-            Ok(outcome) => {
+        // Sent together, so that they can share a commit.
+        let answers = try_join(backend.queue(owed).map(Ok), backend.catalog.command(command)).await;
+        let (queued, outcome) = match answers {
+            Ok(answers) => {
                 // The catalog owns the dot now, and closes it if it refuses.
                 self.dot.hand_over();
-                outcome
+                answers
             }
             // The catalog took the command and then stopped, so the outcome is unknown.
             Err(CommandError::Lost) => {
@@ -436,6 +444,10 @@ impl OpenWrite {
             // The catalog never took the command; dropping the write closes the dot.
             Err(error) => return Err(error.into()),
         };
+        if let (Outcome::Published { .. }, Err(error)) = (&outcome, queued) {
+            warn!(version = %dot, %error, "could not queue the missing copies of a published file");
+            return Err(backend.unknown_outcome(dot, durability));
+        }
         // The catalog may have adopted another roster before it stored the version.
         if let Outcome::Published { version: Version { content: Some(content), .. }, .. } = &outcome
             && let Err(error) = self.secure(content).await
