@@ -187,7 +187,11 @@ impl Node {
         services.https.load().await;
         tasks.spawn_worker(services.https.clone().worker());
         tasks.spawn_worker(fitness::FitnessCheck::new(&handles));
-        tasks.spawn_worker(measure::Loads::new(&handles, cluster.clone()));
+        tasks.spawn_worker(measure::Loads::new(
+            &handles,
+            cluster.clone(),
+            config.timing.awaits_slower_members,
+        ));
         tasks.spawn_worker(measure::Gauges::new(&handles, catalog.clone()));
         tasks.spawn_worker(AcceptedKeys::new(&config, &handles));
         addresses::follow(&handles, &config.network);

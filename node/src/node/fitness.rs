@@ -85,6 +85,13 @@ impl FitnessCheck {
         }
     }
 
+    fn mark_slower(&self) {
+        let links = self.handles.swarm.links();
+        for peer in links.all().into_keys() {
+            links.to(peer).record(|link, _| link.set_slower(self.monitor.is_slower(&peer)));
+        }
+    }
+
     /// If the catalog's queue is full, the next step tries again.
     fn report_lagging(&mut self, view: &View) -> anyhow::Result<()> {
         let Handles { me, store, swarm, .. } = &self.handles;
@@ -135,6 +142,7 @@ impl Worker for FitnessCheck {
         self.tick(&view);
         self.send_pings(&view);
         self.mark_unreached();
+        self.mark_slower();
         self.announce().await?;
         self.report_lagging(&view)?;
         self.report_patience()?;

@@ -25,7 +25,7 @@ impl LinkMetrics {
             registry.register("link_round_trip_seconds", help, gauges.round_trip.clone());
             let help = "Throughput during the latest transfers of large chunks";
             registry.register("link_throughput_bytes_per_second", help, gauges.throughput.clone());
-            let help = "1 while writes do not wait for a member because it is regularly late";
+            let help = "1 while writes do not wait for a member because it is much slower or regularly late";
             registry.register("link_lagging", help, gauges.lagging.clone());
         });
         gauges
@@ -37,7 +37,7 @@ impl LinkMetrics {
         [&self.round_trip, &self.throughput, &self.lagging].into_iter().for_each(Family::clear);
         for (peer, link) in links {
             let labels = vec![("peer", peer.to_string())];
-            self.lagging.get_or_create(&labels).set(f64::from(link.is_lagging(now)));
+            self.lagging.get_or_create(&labels).set(f64::from(link.is_lagging(now) || link.is_outpaced()));
             if let Some(round_trip) = link.round_trip() {
                 self.round_trip.get_or_create(&labels).set(round_trip.as_secs_f64());
             }

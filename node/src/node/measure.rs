@@ -35,12 +35,14 @@ pub(super) struct Loads {
     last: NodeId,
     /// The members during the last step.
     view: Arc<View>,
+    /// Whether no member may fall behind merely because it is slower.
+    awaits_slower_members: bool,
 }
 
 impl Loads {
-    pub(super) fn new(handles: &Handles, cluster: Arc<Cluster>) -> Self {
+    pub(super) fn new(handles: &Handles, cluster: Arc<Cluster>, awaits_slower_members: bool) -> Self {
         let view = handles.view.borrow().clone();
-        Self { handles: handles.clone(), cluster, last: handles.me, view }
+        Self { handles: handles.clone(), cluster, last: handles.me, view, awaits_slower_members }
     }
 }
 
@@ -62,6 +64,9 @@ impl Worker for Loads {
         futures::future::join_all(asked.into_iter().map(|node| cluster.refresh_load(node, LOAD_WITHIN)))
             .await;
         cluster.keep_indispensable().await;
+        if !self.awaits_slower_members {
+            cluster.limit_backlogs().await.context("read the replication queue")?;
+        }
         // Health reports a member that does not answer.
         anyhow::ensure!(is_measured, "cannot read how much this node stores");
         Ok(Step::Idle)

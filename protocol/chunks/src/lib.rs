@@ -10,6 +10,7 @@
 //! | [`retrieval`] | the read of one chunk, from copies or shards |
 //! | [`write`](mod@write), [`reference`](mod@reference) | the write of one chunk, as shards or copies; the reuse of stored pieces |
 //! | [`quorum`], [`hint`] | the quorum write of one chunk; the targets of hinted handoff when the owners change |
+//! | [`backlog`] | how far a slower member may fall behind |
 //! | [`coding`] | erasure coding: the codec, and the placement and conversion of shards |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
@@ -23,6 +24,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+pub mod backlog;
 pub mod cluster;
 pub mod coding;
 pub mod disks;

@@ -13,7 +13,7 @@
 //! When the absent member returns, the holders that took the reference may be off or have lost their disks. So it
 //! [adds the reference by itself](kepler_catalog::deferred).
 //!
-//! A sick member counts as absent, unless the write fails without it: see [`left_out`].
+//! A sick or outpaced member counts as absent, unless the write fails without it: see [`left_out`].
 
 use std::collections::BTreeSet;
 
@@ -171,9 +171,10 @@ impl Attempt {
 }
 
 /// The members that a write does not ask, for each of its passes through the attempts. The first pass does without all that are
-/// not prompt. If that leaves a chunk without its references, a second one asks those that can be reached.
+/// not awaited. If that leaves a chunk without its references, a second one asks those that can be reached.
 pub fn left_out(cluster: &Cluster<'_>, durability: Durability) -> Vec<BTreeSet<NodeId>> {
-    let lagging = Responsiveness::of_lagging(cluster.me, cluster.view, cluster.link, cluster.now);
+    let mut lagging = Responsiveness::of_lagging(cluster.me, cluster.view, cluster.link, cluster.now);
+    lagging.retain(|_, responsiveness| !responsiveness.is_awaited());
     let unreached = lagging.iter().filter(|(_, it)| **it == Responsiveness::Unreached);
     let unreached: BTreeSet<NodeId> = unreached.map(|(member, _)| *member).collect();
     if durability == Durability::Quorum && unreached.len() < lagging.len() {

@@ -125,6 +125,12 @@ impl ClusterRoom {
         if fits { BTreeSet::new() } else { dead }
     }
 
+    /// Whether a member has reported so little room that more data would evict history.
+    pub(crate) fn is_short(&self, node: &NodeId) -> bool {
+        let Some(load) = self.loads.get(node) else { return false };
+        load.room.is_some_and(|room| room <= headroom(load.used.saturating_add(room)))
+    }
+
     pub(crate) fn has_report_of(&self, node: &NodeId) -> bool {
         self.loads.contains_key(node)
     }

@@ -3,8 +3,8 @@
 //! The node and the simulator drive a [`ChunkWrite`]. It tries shards first ([`placement`]), and falls back to a quorum write
 //! of copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
 //!
-//! A client's write treats a sick owner that it does not need as absent: the owner is owed the chunk, or the version gets
-//! deferred references. Background work asks every owner.
+//! A client's write treats a sick or outpaced owner that it does not need as absent: the owner is owed the chunk, or the
+//! version gets deferred references. Background work asks every owner.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::from_fn;
@@ -312,7 +312,9 @@ impl ChunkWrite {
         for peer in shards.peers() {
             let link = (cluster.link)(peer);
             // Late copies do not count: a write can do without a copy, so it gives up on one much sooner.
-            let is_slow = !cluster.view.fitness(&peer).is_fit() || link.is_left_out_of_stripes(now);
+            let is_slow = !cluster.view.fitness(&peer).is_fit()
+                || link.is_left_out_of_stripes(now)
+                || link.is_outpaced();
             match cluster.responsiveness(peer) {
                 Responsiveness::Unreached => {}
                 _ if self.terms.durability == Durability::All => continue,
@@ -341,7 +343,7 @@ impl ChunkWrite {
             Stage::BeforeCopies => None,
             Stage::Copies(copies) => {
                 let node = copies.poll_transmit()?;
-                if cluster.responsiveness(node) != Responsiveness::Prompt {
+                if !cluster.responsiveness(node).is_awaited() {
                     copies.handle_lagging(node);
                 }
                 Some((node, Request::Store(None)))
@@ -367,9 +369,15 @@ impl ChunkWrite {
             candidates.truncate(config.wanted);
         }
         candidates.retain(|node| cluster.responsiveness(*node) != Responsiveness::Unreached);
+        // A witness keeps its room for an outage. It is the last candidate, so even a skipped owner is asked before it.
+        let is_spared = |node: &NodeId| {
+            !self.skipped.is_empty() && cluster.roster.is_some_and(|roster| roster.is_witness(node))
+        };
         let is_avoided = |node: &NodeId| {
             config.durability == Durability::Quorum
-                && (cluster.responsiveness(*node) == Responsiveness::Unfit || self.skipped.contains(node))
+                && (cluster.responsiveness(*node) == Responsiveness::Unfit
+                    || self.skipped.contains(node)
+                    || is_spared(node))
         };
         let (reserve, preference): (Vec<NodeId>, Vec<NodeId>) = candidates.into_iter().partition(is_avoided);
         Some(quorum::Placement::with_reserve(cluster.now, config, preference, reserve, owners, self.me))

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api as api;
 use kepler_catalog::roster::Roster;
+use kepler_chunks::backlog::Backlog;
 use kepler_chunks::health;
 use kepler_chunks::room::{ClusterRoom, load_after_deletions, shown_space};
 use kepler_members::replica::Input;
 use kepler_replication::RosterStatus;
+use kepler_store::DatabaseError;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::{State, View};
 use kepler_types::wire::Load;
@@ -81,6 +83,19 @@ impl Cluster {
         if is_new && self.catalog.tell(Input::Indispensable(members.clone())).await.is_ok() {
             *self.indispensable.lock() = members;
         }
+    }
+
+    /// Notes on each link whether writes may leave further copies for that member to the queue.
+    pub async fn limit_backlogs(&self) -> Result<(), DatabaseError> {
+        let owed = self.handles.store.queue().status().await?.targets;
+        let roster = self.recoder().roster().ok();
+        let view = self.view();
+        let backlog = Backlog::new(owed, &self.last_room(&BTreeSet::new()), roster.as_deref(), &view);
+        let links = self.handles.swarm.links();
+        for peer in links.all().into_keys() {
+            links.to(peer).record(|link, _| link.set_may_fall_behind(backlog.may_grow(&peer)));
+        }
+        Ok(())
     }
 
     /// The dead members that are not removed automatically.

@@ -52,6 +52,12 @@ impl Members {
         Self { view: self.view.with_fitness([(node(index), fitness)]), ..self }
     }
 
+    /// The same members, of which the roster calls the one with this index a witness.
+    pub(crate) fn with_witness(mut self, index: usize) -> Self {
+        self.roster.arrangement.tokens.insert(node(index), 0);
+        self
+    }
+
     /// The cluster at time zero, with no link measured.
     pub(crate) fn seen_by(&self, me: NodeId) -> Cluster<'_> {
         let (view, roster) = (&self.view, Some(&self.roster));

@@ -170,3 +170,41 @@ fn a_slow_owner_gets_shards_again_once_its_backlog_is_full_and_an_unfit_one_does
         assert_eq!(situation.write().result.unwrap().scheme.is_some(), is_coded);
     }
 }
+
+/// `n2` is fit, but 50 ms away.
+fn beside_slower_owner(states: &[State], redundancy: Option<Redundancy>) -> Situation {
+    let mut situation = Situation::new(states, redundancy, Fitness::Fit);
+    situation.delay = Duration::from_millis(50);
+    situation.link.set_slower(true);
+    situation.link.set_may_fall_behind(true);
+    situation
+}
+
+#[test]
+fn a_slower_owner_is_awaited_only_if_it_is_needed_or_may_not_fall_behind() {
+    for redundancy in [None, CODED] {
+        let mut situation = beside_slower_owner(&[Alive; 3], redundancy);
+        let course = situation.write();
+        assert_eq!((course.waited, course.result.unwrap().owed), (Duration::ZERO, vec![node(2)]));
+
+        situation.link.set_may_fall_behind(false);
+        let for_all =
+            Situation { durability: Durability::All, ..beside_slower_owner(&[Alive; 3], redundancy) };
+        let for_majority = beside_slower_owner(&[Alive, Dead, Alive], redundancy);
+        for situation in [situation, for_all, for_majority] {
+            assert!(situation.write().result.unwrap().acked.contains(&node(2)));
+        }
+    }
+}
+
+#[test]
+fn a_witness_takes_no_copy_for_a_slower_owner() {
+    for redundancy in [None, CODED] {
+        let mut situation = beside_slower_owner(&[Alive; 4], redundancy);
+        let owners = situation.members.view.ring().spread(chunk().key(), 3);
+        let witness = (0..4).find(|index| !owners.contains(&node(*index))).unwrap();
+        situation.members = situation.members.with_witness(witness);
+        let placed = situation.write().result.unwrap();
+        assert_eq!((placed.acked.len(), placed.owed), (2, vec![node(2)]));
+    }
+}

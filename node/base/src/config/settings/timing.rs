@@ -13,6 +13,8 @@ const MAX_SECS: u64 = 315_360_000;
 pub struct TimingConfig {
     pub swim_period: Duration,
     pub ack_grace: Duration,
+    /// Whether the operator has set `ack_grace`, so that it applies to much slower members too.
+    pub awaits_slower_members: bool,
     pub repair_delay: Duration,
     pub handoff_grace: Duration,
     pub promise: Duration,
@@ -32,10 +34,11 @@ pub fn read(reader: &mut Reader) -> TimingConfig {
         ack_grace: declare(reader, "ACK_GRACE_MS")
             .help(
                 "Milliseconds that a write waits for the remaining replicas after a majority has it, up to \
-                 60000",
+                 60000. Unless it is set, a write does not wait for a much slower machine",
             )
             .default("500")
             .millis(0..=60_000),
+        awaits_slower_members: reader.source("ACK_GRACE_MS").is_some(),
         repair_delay: declare(reader, "REPAIR_DELAY_SECS")
             .help("Seconds before the chunks of a dead member or a missing disk are re-replicated")
             .default("30")
