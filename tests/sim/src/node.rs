@@ -12,6 +12,7 @@
 //! | [`start`] | how a process begins |
 //! | [`inputs`], [`carry`] | which machine an input is handed to; what the machines say, until all are silent |
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
+//! | [`forwards`] | nothing: it carries out the two hops of a forwarded copy |
 //! | [`discards`] | when the pieces of a refused upload are deleted |
 //! | [`references`] | nothing: it adds the references of moves and copies, also deferred ones |
 //! | [`fitness`] | what a sick disk holds up; it also runs the fitness monitor |
@@ -22,6 +23,7 @@ mod carry;
 mod commands;
 mod discards;
 mod fitness;
+mod forwards;
 mod healing;
 mod hints;
 mod inputs;
@@ -45,6 +47,8 @@ use std::time::Duration;
 use commands::Commands;
 use discards::Discards;
 use fitness::FitnessCheck;
+pub use forwards::ForwardCounts;
+use forwards::Forwards;
 use healing::Healing;
 use hints::Delivery;
 use kepler_api::Standing;
@@ -111,6 +115,7 @@ pub struct Node {
     requests: Requests,
     commands: Commands,
     uploads: Uploads,
+    forwards: Forwards,
     discards: Discards,
     /// When the rows of all steps so far are read. A step waits for those before it, as on the writer thread.
     busy_until: Instant,
@@ -237,6 +242,7 @@ impl Process for Node {
             .chain(self.healing.poll_timeout())
             .chain(self.retrievals.poll_timeout())
             .chain(self.delivery.next)
+            .chain(self.forwards.poll_timeout())
             .chain(self.commands.due)
             .chain(self.discards.poll_timeout())
             .chain(self.fitness.as_ref().map(FitnessCheck::poll_timeout))

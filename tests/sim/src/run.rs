@@ -52,7 +52,7 @@ use requests::Requests;
 pub use rollback::{Rollback, RollbackReport};
 use rosters::{Rosters, Thrown};
 pub use shrink::shrink;
-pub use sickness::{Latencies, SickTrial, Sickness, SicknessReport};
+pub use sickness::{Latencies, PaceReport, SickTrial, Sickness, SicknessReport};
 use stripes::Margins;
 pub use summary::{ClusterChange, SummaryTrial, TrialReport};
 

@@ -2,15 +2,18 @@
 //!
 //! A real node gossips and answers pings without its disk. So those outputs leave at once, and all others wait.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use kepler_catalog::storage::StorageError;
+use kepler_chunks::backlog::Backlog;
+use kepler_chunks::room::ClusterRoom;
 use kepler_members::fitness::{DiskObservations, FitnessMonitor, Observations, PING_WITHIN, TICK};
 use kepler_members::replica;
 use kepler_types::fitness::{Patience, Responsiveness};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
+use kepler_types::wire::Load;
 
 use super::Node;
 use super::message::{Question, Reply};
@@ -28,6 +31,8 @@ const CRAWLING: Duration = Duration::from_secs(3);
 pub(super) struct FitnessCheck {
     monitor: FitnessMonitor,
     tick_at: Instant,
+    /// The latest report of each member.
+    loads: BTreeMap<NodeId, Load>,
     /// The outputs that wait for the disk, each with the time of its step.
     held: VecDeque<(Instant, Output<Node>)>,
     /// When the first of them may leave, unless the disk hangs.
@@ -37,7 +42,7 @@ pub(super) struct FitnessCheck {
 impl FitnessCheck {
     pub fn new(me: NodeId, now: Instant) -> Self {
         let monitor = FitnessMonitor::new(me, now);
-        Self { monitor, tick_at: now + TICK, held: VecDeque::new(), release_at: None }
+        Self { monitor, tick_at: now + TICK, loads: BTreeMap::new(), held: VecDeque::new(), release_at: None }
     }
 
     pub fn poll_timeout(&self) -> Instant {
@@ -70,8 +75,15 @@ impl Node {
         let disk = check.disk(room, now);
         check.monitor.handle_tick(&Observations { now, view: &self.view, roster, link, disk });
         self.swim.set_fitness(check.monitor.fitness());
+        check.loads.insert(self.seat.id, room.load());
+        let backlog =
+            Backlog::new(room.queue.by_target(), &ClusterRoom::new(check.loads.clone()), roster, &self.view);
+        for (peer, link) in &mut self.links {
+            link.set_slower(check.monitor.is_slower(peer));
+            link.set_may_fall_behind(backlog.may_grow(peer));
+        }
         for ping in Vec::from_iter(std::iter::from_fn(|| check.monitor.poll_ping())) {
-            self.request(ping.to, Question::Ping, now + PING_WITHIN, Sent::Ping);
+            self.request(ping.to, Question::Ping, now + PING_WITHIN, Sent::Ping(now));
         }
         let unreached = self.unreached();
         for member in self.view.members().filter(|member| member.id != self.seat.id) {
@@ -88,16 +100,19 @@ impl Node {
         self.replica.council().roster().map(|roster| roster.patience(&self.view)).unwrap_or_default()
     }
 
-    pub(super) fn answer_ping(&mut self, token: u64) {
+    pub(super) fn answer_ping(&mut self, room: &Room, token: u64) {
         let speed = self.fitness.as_ref().map(|check| check.monitor.speed()).unwrap_or_default();
-        self.outputs.push_back(Output::Response { token, response: Reply::Speed(speed) });
+        self.outputs.push_back(Output::Response { token, response: Reply::Speed(speed, room.load()) });
     }
 
-    pub(super) fn ping_ended(&mut self, now: Instant, peer: NodeId, reply: Option<Reply>) {
-        let speed = if let Some(Reply::Speed(speed)) = reply { Some(speed) } else { None };
-        if let Some(check) = &mut self.fitness {
-            check.monitor.handle_ping_result(now, peer, speed);
-        }
+    pub(super) fn ping_ended(&mut self, now: Instant, peer: NodeId, sent: Instant, reply: Option<Reply>) {
+        let Some(check) = &mut self.fitness else { return };
+        let Some(Reply::Speed(speed, load)) = reply else {
+            return check.monitor.handle_ping_result(now, peer, None);
+        };
+        check.monitor.handle_ping_result(now, peer, Some(speed));
+        check.loads.insert(peer, load);
+        self.links.entry(peer).or_default().handle_ping(now, now.since(sent));
     }
 
     pub(super) fn unreached(&self) -> BTreeSet<NodeId> {
@@ -139,7 +154,7 @@ fn needs_disk(output: &Output<Node>) -> bool {
             !matches!(request.request, Question::Probe | Question::Exchange(_) | Question::Ping)
         }
         Output::Response { response, .. } => {
-            !matches!(response, Reply::Here | Reply::Exchanged(_) | Reply::Speed(_))
+            !matches!(response, Reply::Here | Reply::Exchanged(_) | Reply::Speed(..))
         }
         Output::Exit | Output::Answer { .. } => true,
     }

@@ -6,6 +6,7 @@ use kepler_catalog::command::CommandId;
 use kepler_catalog::roster::council::Peer;
 use kepler_catalog::storage::StorageError;
 use kepler_chunks::replicator::departure::{Stays, Step};
+use kepler_chunks::write;
 use kepler_members::replica;
 use kepler_members::replica::{Operator, Request, Response, Unreachable};
 use kepler_members::swim::Exchange;
@@ -123,7 +124,8 @@ impl Node {
             Question::Probe => {
                 self.outputs.push_back(Output::Response { token, response: Reply::Here });
             }
-            Question::Ping => self.answer_ping(token),
+            Question::Ping => self.answer_ping(room, token),
+            Question::Pull(copy) => self.pull(now, token, copy),
             Question::Exchange(bytes) => {
                 if merge(&mut self.swim, now, Exchange::request(&bytes)).is_ok() {
                     let response = Reply::Exchanged(self.swim.exchange_payload());
@@ -158,7 +160,24 @@ impl Node {
                 let input = replica::Input::Response { id, from: node, result };
                 self.replica.handle(&mut room.db, now, input)?;
             }
-            Some(Sent::Store(id, request)) => self.placed(room, now, id, node, request, response),
+            Some(Sent::Store(id, request, sent)) => {
+                if request == write::Request::Store(None) {
+                    let is_stored = matches!(response, Some(Reply::Stored(true)));
+                    if is_stored {
+                        self.links.entry(node).or_default().handle_small_copy(now, now.since(sent));
+                    }
+                    self.first_hop_ended(now, id, node, is_stored);
+                }
+                self.placed(room, now, id, node, request, response);
+            }
+            Some(Sent::Pull(copy)) => {
+                self.requests.end(id);
+                self.second_hop_ended(room, now, copy, response);
+            }
+            Some(Sent::FetchForWriter(token, copy)) => {
+                self.requests.end(id);
+                self.answer_pull(room, token, copy, response);
+            }
             Some(Sent::Refer(key)) => {
                 self.requests.end(id);
                 self.referred(key, node, response);
@@ -166,9 +185,9 @@ impl Node {
             Some(Sent::Probe(probe)) => {
                 self.swim.handle_stream_probe(now, probe, response.is_some());
             }
-            Some(Sent::Ping) => {
+            Some(Sent::Ping(sent)) => {
                 self.requests.end(id);
-                self.ping_ended(now, node, response);
+                self.ping_ended(now, node, sent, response);
             }
             Some(Sent::Heal(id)) => {
                 self.heal_answered(now, id, response);
@@ -265,6 +284,7 @@ impl Node {
             self.replica.handle_timeout(&mut room.db, now)?;
         }
         self.commands_timeout(room, now)?;
+        self.forwards_timeout(room, now);
         self.uploads_timeout(room, now);
         self.discards_timeout(room, now);
         self.retrievals_timeout(room, now);

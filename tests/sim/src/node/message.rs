@@ -6,6 +6,9 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::Speed;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
+use kepler_types::wire::Load;
+
+use super::forwards::ForwardedCopy;
 
 /// A question to a peer, as bytes where the machines have a wire form.
 #[derive(Clone, Debug)]
@@ -14,6 +17,8 @@ pub enum Question {
     Replica([u8; 32], Vec<u8>),
     /// To the store: keep this chunk for an upload.
     Store(ChunkId, Dot),
+    /// To the store: the same, but fetch it from another owner.
+    Pull(ForwardedCopy),
     /// To the store: keep this copy.
     Push {
         chunk: ChunkId,
@@ -78,6 +83,6 @@ pub enum Reply {
     Here,
     /// From membership.
     Exchanged(Vec<u8>),
-    /// From the fitness monitor.
-    Speed(Speed),
+    /// From the fitness monitor. A real node asks for the load separately.
+    Speed(Speed, Load),
 }

@@ -21,6 +21,15 @@ impl Queue {
         self.0.len()
     }
 
+    /// How many copies each node is owed.
+    pub(super) fn by_target(&self) -> BTreeMap<NodeId, u64> {
+        let mut owed = BTreeMap::new();
+        for (target, _) in self.0.keys() {
+            *owed.entry(*target).or_default() += 1;
+        }
+        owed
+    }
+
     pub(super) fn owe(&mut self, row: Row, dots: impl IntoIterator<Item = Dot>) {
         self.0.entry(row).or_default().extend(dots);
     }

@@ -11,6 +11,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Node;
+use super::forwards::ForwardedCopy;
 use super::message::{Addressed, Question};
 use super::queue::Row;
 use crate::process::Output;
@@ -23,8 +24,12 @@ const REMEMBERED: u64 = 4096;
 pub enum Sent {
     /// For the replica, under its id.
     Replica(CallId),
-    /// For a placement.
-    Store(u64, Request),
+    /// For a placement, at this time.
+    Store(u64, Request, Instant),
+    /// For the second hop of a forwarded copy.
+    Pull(ForwardedCopy),
+    /// For a writer that has asked for that hop under this token.
+    FetchForWriter(u64, ForwardedCopy),
     /// For the references of a move or copy.
     Refer(u64),
     /// To discard refused uploads. Nothing depends on the answer.
@@ -33,8 +38,8 @@ pub enum Sent {
     Probe(u64),
     /// For membership: what another knows.
     Exchange,
-    /// For the fitness monitor.
-    Ping,
+    /// For the fitness monitor, at this time.
+    Ping(Instant),
     /// The replicator's question.
     Heal(ActionId),
     /// The replicator's search, and the peer that was asked.

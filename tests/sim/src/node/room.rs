@@ -24,6 +24,7 @@ use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::{Dot, Version};
 use kepler_types::wire::Load;
 
+use super::forwards::ForwardCounts;
 use super::queue::Queue;
 use super::witness::Witness;
 use crate::disk::{Data, Disk};
@@ -69,6 +70,7 @@ pub struct Room {
     /// It names the database, so it means nothing to a new or restored one.
     pub(super) last_search: SearchRecord,
     pub(super) witness: Witness,
+    pub forwards: ForwardCounts,
 }
 
 impl Room {
@@ -95,6 +97,7 @@ impl Room {
             backup_bound: DatabaseBindings::default(),
             last_search: SearchRecord::default(),
             witness: Witness::default(),
+            forwards: ForwardCounts::default(),
         }
     }
 

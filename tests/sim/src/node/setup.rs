@@ -52,6 +52,8 @@ pub struct Setup {
     pub searches: bool,
     /// Whether nodes ping each other, judge their fitness, and learn which peers are late. The recorded seeds were found without.
     pub fitness: bool,
+    /// Whether owners fetch the copies of uploads from each other.
+    pub forwards: bool,
 }
 
 impl Default for Setup {
@@ -78,6 +80,7 @@ impl Default for Setup {
             pages: false,
             searches: false,
             fitness: false,
+            forwards: false,
         }
     }
 }

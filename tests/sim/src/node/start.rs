@@ -145,6 +145,7 @@ impl Node {
             requests: Requests::default(),
             commands,
             uploads: Uploads::default(),
+            forwards: Default::default(),
             discards: Default::default(),
             busy_until: clocks.now,
             read_time: std::time::Duration::ZERO,

@@ -18,6 +18,7 @@ use kepler_types::version::{Content, Dot};
 
 use super::Node;
 use super::commands::{Issued, Upload};
+use super::forwards::ForwardedCopy;
 use super::message::{Question, Reply};
 use super::requests::Sent;
 use super::room::{CHUNK_BYTES, Room};
@@ -131,16 +132,28 @@ impl Node {
             }
             match step {
                 Step::Send(requests) => {
+                    let chain = self.chain(now, &requests);
                     for (to, request) in requests {
                         placing.is_hit &= matches!(request, Request::Refer(_));
                         if to == self.seat.id {
                             placing.machine.handle_answer(now, to, request, placing.serve(room, request));
+                        } else if let Some(chain) =
+                            chain.as_ref().filter(|chain| chain.followers.contains(&to))
+                        {
+                            let copy = ForwardedCopy {
+                                placement: id,
+                                chunk: placing.chunk,
+                                dot: placing.upload.dot,
+                                source: chain.source,
+                                follower: to,
+                            };
+                            self.forwards.await_source(now, copy);
                         } else {
                             self.request(
                                 to,
                                 placing.question(request),
                                 now + self.patience().timeout(DEADLINE),
-                                Sent::Store(id, request),
+                                Sent::Store(id, request, now),
                             );
                         }
                     }

@@ -9,7 +9,8 @@ use super::Run;
 use crate::client::{Kind, Planned};
 use crate::invariants::Violation;
 use crate::network::Place;
-use crate::node::{DiskSickness, Node, Setup};
+use crate::node::{DiskSickness, ForwardCounts, Node, Setup};
+use crate::process::Durable as _;
 
 /// The machine that falls sick, the one that clients use, and the third.
 const SICK: Place = 0;
@@ -18,6 +19,9 @@ const THIRD: Place = 2;
 
 /// By then the cluster has adapted to a fault, and by twice that it has recovered from its end.
 const ADAPTED_AFTER: Duration = Duration::from_secs(30);
+
+/// By then the others have forgotten how quickly a machine used to answer.
+const OUTPACED_AFTER: Duration = Duration::from_secs(150);
 
 /// The first number of the names that files are renamed to.
 const RENAMED: usize = 1_000;
@@ -31,6 +35,8 @@ pub enum Sickness {
     OneWay,
     /// Nothing passes between it and the clients' gateway.
     BrokenLink,
+    /// It is well, but in another home, with this round trip.
+    Distance(Duration),
 }
 
 /// A cluster of three whose first machine falls sick.
@@ -62,6 +68,19 @@ pub struct SicknessReport {
     pub cured: Vec<Summary>,
 }
 
+/// What came of a [`SickTrial`] whose machine is merely slower.
+#[derive(Debug)]
+pub struct PaceReport {
+    pub violations: Vec<Violation>,
+    pub latencies: Latencies,
+    /// The gateway's summary right after those requests.
+    pub summary: Summary,
+    /// The bytes on the third machine then.
+    pub used_on_third: u64,
+    /// The copies that the gateway still owes a little later.
+    pub owed: usize,
+}
+
 impl SickTrial {
     pub fn run(&self) -> SicknessReport {
         let mut run = self.fall_sick();
@@ -75,6 +94,35 @@ impl SickTrial {
         run.work_for(ADAPTED_AFTER / 3);
         let off = run.latencies();
         SicknessReport { violations: run.ledger.violations, sick, off, summaries, cured }
+    }
+
+    /// Measures once the others have found the machine slower.
+    pub fn outpaced(&self) -> PaceReport {
+        let mut run = self.fall_sick();
+        run.work_for(OUTPACED_AFTER);
+        let latencies = run.latencies();
+        let summary = run.judge_summary(GATEWAY, |_| ());
+        let used_on_third = run.world.nodes[THIRD].durable.load().used;
+        run.advance(ADAPTED_AFTER / 3);
+        let owed = run.world.nodes[GATEWAY].durable.owed();
+        PaceReport { violations: run.ledger.violations, latencies, summary, used_on_third, owed }
+    }
+
+    /// Owners forward copies, and the machine falls sick or `dies` at the time `after` some saves have begun. They must succeed.
+    pub fn while_forwarding(&self, after: Duration, dies: bool) -> (ForwardCounts, Vec<Violation>) {
+        let mut run = Run::of_shape(self.seed, Setup { forwards: true, ..self.setup() }, self.goal);
+        // The order of a chunk's owners decides which is the source, so several saves run at once.
+        let saves = 6;
+        (0..saves).for_each(|name| run.ask_gateway(name, Kind::Put));
+        run.advance(after);
+        if dies {
+            run.world.kill(SICK, true);
+        } else {
+            self.afflict(&mut run);
+        }
+        run.advance(ADAPTED_AFTER / 3);
+        assert_eq!(run.clients.acknowledged.len(), saves, "{self:?}: a save has failed after {after:?}");
+        (run.world.nodes[GATEWAY].durable.forwards, run.ledger.violations)
     }
 
     /// Switches the third machine off too, so that every request needs the sick one.
@@ -124,13 +172,21 @@ impl SickTrial {
         (summaries, run.ledger.violations)
     }
 
+    fn setup(&self) -> Setup {
+        Setup { disks: self.disks, searches: true, fitness: true, ..Setup::default() }
+    }
+
     fn fall_sick(&self) -> Run<Node> {
-        let setup = Setup { disks: self.disks, searches: true, fitness: true, ..Setup::default() };
-        let mut run = Run::of_shape(self.seed, setup, self.goal);
+        let mut run = Run::of_shape(self.seed, self.setup(), self.goal);
         for _ in 0..6 {
             assert!(run.write_new_file(GATEWAY), "a write fails before any fault");
         }
         run.advance(Duration::from_secs(10));
+        self.afflict(&mut run);
+        run
+    }
+
+    fn afflict(&self, run: &mut Run<Node>) {
         let network = &mut run.world.network;
         match self.sickness {
             Sickness::Disk(sickness) => run.world.nodes[SICK].durable.sickness = Some(sickness),
@@ -140,12 +196,17 @@ impl SickTrial {
                     network.change(SICK, other, |link| link.streams = self.sickness == Sickness::OneWay);
                 }
             }
+            Sickness::Distance(round_trip) => {
+                for other in [GATEWAY, THIRD] {
+                    network.change(other, SICK, |link| link.latency = round_trip / 2);
+                    network.change(SICK, other, |link| link.latency = round_trip / 2);
+                }
+            }
             Sickness::BrokenLink => {
                 network.cut(SICK, GATEWAY);
                 network.cut(GATEWAY, SICK);
             }
         }
-        run
     }
 }
 

@@ -6,7 +6,7 @@ use kepler_api::{FilesState, SavingState, Summary, SummaryTone};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::node::DiskSickness::{Hung, Slow};
 use kepler_sim::run::{SickTrial, Sickness};
-use kepler_testkit::effort::seeds;
+use kepler_testkit::effort::{seeds, with_seeds};
 
 use crate::coding::TWO;
 
@@ -93,5 +93,38 @@ fn a_disk_that_spins_up_fails_no_write_and_is_not_named() {
         for said in summaries.iter().map(words) {
             assert!(!said.contains("n0"), "{trial:?}: {said}");
         }
+    }
+}
+
+#[test]
+fn the_quickest_majority_sets_the_pace_and_the_slower_machine_keeps_up() {
+    let delay = Duration::from_millis(80);
+    for trial in trials(Sickness::Distance(delay)).chain(trials(Sickness::Disk(Slow(delay))).take(1)) {
+        let report = trial.outpaced();
+        assert!(report.violations.is_empty(), "{trial:?}: {:#?}", report.violations);
+        // Two copies need both large machines, because the witness keeps its room for an outage.
+        let is_needed = trial.disks[0] > trial.disks[2];
+        assert!(!is_needed || report.used_on_third == 0, "{trial:?}: {report:?}");
+        let has_waited = report.latencies.map(|took| took.expect("it succeeds") >= delay);
+        assert_eq!(has_waited, [is_needed, false, false], "{trial:?}: {report:?}");
+        assert_eq!(report.summary.headline, "Your files are safe.", "{trial:?}: {report:?}");
+        assert_eq!(report.owed, 0, "{trial:?}");
+    }
+}
+
+#[test]
+fn a_forwarder_that_dies_or_stalls_in_either_hop_fails_no_save_and_loses_no_copy() {
+    for (dies, seed) in with_seeds([true, false], seeds(10, 1)) {
+        let trial =
+            SickTrial { seed, disks: &[200; 3], goal: Goal::copies(3), sickness: Sickness::Disk(Hung) };
+        let mut counts = Vec::new();
+        for millis in (0..16).step_by(2) {
+            let (forwards, violations) = trial.while_forwarding(Duration::from_millis(millis), dies);
+            assert!(violations.is_empty(), "{trial:?}, after {millis} ms: {violations:#?}");
+            counts.push(forwards);
+        }
+        assert!(counts.iter().any(|forwards| forwards.bypassed > 0), "{trial:?}: {counts:?}");
+        assert!(counts.iter().any(|forwards| forwards.failed > 0), "{trial:?}: {counts:?}");
+        assert!(counts.iter().any(|forwards| forwards.stored > 0), "{trial:?}: {counts:?}");
     }
 }

@@ -16,6 +16,7 @@ use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 use kepler_types::view::State;
 
+use crate::healing::{Members, changing_setup, everything, has_healed, holds};
 use crate::sweep::short;
 
 const FRAME_BYTES: usize = 64 << 10;
@@ -167,4 +168,10 @@ fn on_full_uplinks_a_dead_member_is_reported_within_ten_seconds_and_no_other() {
         run.advance(Duration::from_secs(10));
         assert_eq!(dead(&run), vec![vec![run.world().nodes[1].id]; nodes - 1], "seed {seed}");
     }
+}
+
+#[test]
+fn every_promise_holds_while_owners_forward_copies() {
+    let setup = Setup { forwards: true, ..changing_setup() };
+    holds(&[Members::new(4, 0)], &seeds(40, 1), setup, everything, has_healed);
 }
