@@ -60,7 +60,7 @@ async fn a_put_outlasts_every_deadline_sends_each_copy_once_and_is_overtaken_by_
         owes_nothing(writer).await?;
         let sent = cluster.network().uplink_bytes(0)? as f64 / size as f64;
         println!("{megabits} Mbit/s: {sent:.2} times the file over the uplink");
-        // On a busy machine the peers can look distant. One then fetches its copy from the other.
+        // Once the link is measured, one peer fetches its copy from the other.
         ensure!((1.0..2.3).contains(&sent), "{sent:.2} times the file crossed the uplink");
         let held: Vec<usize> = cluster.nodes.iter().map(large_chunks).collect();
         ensure!(held == [size.div_ceil(4 * MIB); 3], "the nodes hold {held:?} chunks");
@@ -80,6 +80,20 @@ async fn a_put_outlasts_every_deadline_sends_each_copy_once_and_is_overtaken_by_
         };
         eventually("the link is among the metrics", has_metrics).await?;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_upload_crosses_a_full_local_link_once() -> Result<()> {
+    let cluster = homes(40, &[("CHUNK_SIZE_MB", "1")]).await?;
+    distant::await_anti_entropy(&cluster).await?;
+    let chunks = 24;
+    let film = random_bytes(6, chunks * MIB);
+    cluster.nodes[0].try_put("film", "?durability=all", film).await?.error_for_status()?;
+    ensure!(cluster.nodes.iter().all(|node| large_chunks(node) == chunks), "an acknowledged copy is missing");
+    // The first chunks are sent directly, because the link is not measured yet.
+    let sent = cluster.network().uplink_bytes(0)? as f64 / (chunks * MIB) as f64;
+    ensure!(sent < 1.9, "the file crossed the link {sent:.2} times");
     Ok(())
 }
 

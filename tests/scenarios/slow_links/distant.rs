@@ -28,7 +28,7 @@ pub async fn start(homes: &mut Homes, megabits: u32, round_trip_ms: u64, chunk_m
 ///
 /// A round during an upload finds chunks that have reached only some of their owners, and sends them to the others. The
 /// uplink counters cannot tell those bytes from the upload's.
-async fn await_anti_entropy(cluster: &Cluster) -> Result<()> {
+pub async fn await_anti_entropy(cluster: &Cluster) -> Result<()> {
     let is_far = |waiting: &api::Waiting| {
         waiting.what == "the next comparison with peers" && waiting.until_secs.is_some_and(|secs| secs > 300)
     };
@@ -84,6 +84,33 @@ async fn a_chunk_is_not_forwarded_through_the_writers_own_relay() -> Result<()> 
     let sent = fetched()? - before;
     ensure!(sent < MIB as u64, "the other homes sent {sent} bytes");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_does_not_wait_for_one_distant_member_unless_it_is_asked_to() -> Result<()> {
+    let mut homes = Homes::new(&[Router::None; 3])?;
+    homes.delay(2, Duration::from_millis(50))?;
+    let mut cluster = homes.cluster(&[]).await?;
+    cluster.nodes[1].set("ACK_GRACE_MS", "60000");
+    cluster.nodes.iter_mut().try_for_each(Node::start)?;
+    cluster.settle().await?;
+    let hasty = &cluster.nodes[0];
+    let patient = &cluster.nodes[1];
+    let mut written = 0;
+    eventually("both near members have found the third slower", async || {
+        written += 1;
+        let _ = patient.put("patient", random_bytes(written, 100)).await;
+        let receipt = hasty.put("hasty", random_bytes(written, 200)).await;
+        receipt.is_ok_and(|receipt| receipt.replicas.nodes.len() == 2 && receipt.replicas.queued.len() == 1)
+            && hasty.log().contains("Outpaced")
+            && patient.log().contains("Slower")
+    })
+    .await?;
+    ensure!(patient.put("patient", "last").await?.replicas.acked == 3);
+    let to_all: api::Receipt =
+        hasty.try_put("all", "?durability=all", "all").await?.error_for_status()?.json().await?;
+    ensure!(to_all.replicas.acked == 3);
+    owes_nothing(hasty).await
 }
 
 /// Fails as soon as a node shows a member as dead, and never ends otherwise.
