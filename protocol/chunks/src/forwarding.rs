@@ -86,9 +86,11 @@ impl ForwardingState {
                     && self.suspended.get(&(source.node, target.node)).is_none_or(|until| *until <= now)
             };
             let followers: Vec<NodeId> = targets.iter().filter(follows).map(|target| target.node).collect();
-            // By queued bytes, not by rate: links that share an uplink are as fast as they are used.
-            let rank =
-                (source.is_relayed, usize::MAX - followers.len(), source.link.half(Direction::Send).queued);
+            let rank = (
+                source.is_relayed,
+                usize::MAX - followers.len(),
+                cost_as_source(&source.link, followers.len()),
+            );
             (!followers.is_empty()).then_some((rank, Chain { source: source.node, followers }))
         });
         chains.min_by_key(|(rank, _)| *rank).map(|(_, chain)| chain)
@@ -103,6 +105,18 @@ impl ForwardingState {
     /// Whether no pair is suspended.
     pub fn is_working(&self, now: Instant) -> bool {
         self.suspended.values().all(|until| *until <= now)
+    }
+}
+
+/// Orders the possible sources of a chunk, the best first.
+///
+/// They take turns, by their queued bytes. Their rates would keep one source, because links that share the writer's are as
+/// fast as they are used. That is better only for a local pair: taking turns, its two hops would compete for the same ports.
+fn cost_as_source(link: &Link, followers: usize) -> u64 {
+    if link.is_distant() || followers > 1 {
+        link.half(Direction::Send).queued
+    } else {
+        u64::MAX - link.rate(Direction::Send).unwrap_or(0)
     }
 }
 
@@ -223,6 +237,7 @@ mod tests {
     fn local_owners_form_a_chain_only_while_chunks_queue_for_a_full_link() {
         let gigabit = [busy("b", 57), busy("c", 57)];
         assert_eq!(source(&gigabit), Some(id("b")));
+        assert_eq!(source(&[busy("b", 57), busy("c", 110)]), Some(id("c")), "the source stays the same");
         assert_eq!(source(&["b", "c"].map(|name| target(name, 1, Some(57_000_000)))), None, "one photo");
         assert_eq!(source(&[busy("b", 400), busy("c", 400)]), None, "ten gigabits");
         assert_eq!(source(&gigabit.map(|target| Target { is_on_same_machine: true, ..target })), None);
