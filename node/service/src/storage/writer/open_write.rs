@@ -401,8 +401,9 @@ impl OpenWrite {
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
         let backend = self.backend.clone();
-        // A `fast` version without queued copies counts as replicated, so those must be committed first.
-        let owed = if self.durability == Durability::Fast { Vec::new() } else { self.progress.take_owed() };
+        let links = backend.handles.swarm.links();
+        let is_outpaced = |node| node != backend.handles.me && links.to(node).measured().is_outpaced();
+        let owed = self.progress.take_owed_with_version(self.durability, is_outpaced);
         let secured = match stored {
             Ok(stored) => {
                 let secured = backend.unless_stalled(self.began, pin!(self.secure(&stored.content))).await;
