@@ -3,14 +3,11 @@
 //! Fitness decides who is asked and awaited. It never changes a quorum, the ring, eviction or removal. Deletions, receipts and
 //! conversion ignore it, and await every member that gossips.
 
-mod answer_times;
-
 use std::time::Duration;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-pub use self::answer_times::AnswerTime;
-pub(crate) use self::answer_times::AnswerTimes;
+pub use crate::answer_times::AnswerTime;
 use crate::link::Link;
 use crate::time::Instant;
 

@@ -27,6 +27,7 @@
 
 #[warn(missing_docs)]
 pub mod access;
+mod answer_times;
 #[warn(missing_docs)]
 pub mod attributes;
 pub mod backoff;

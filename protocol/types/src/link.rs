@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::fitness::AnswerTimes;
+use crate::answer_times::AnswerTimes;
 use crate::time::Instant;
 
 /// Bytes of large chunks that may always be in flight to or from one peer: two chunks of the default size, so that the link

@@ -34,6 +34,7 @@ struct Period {
 /// The figures by which a node compares its peers.
 #[derive(Clone, Copy, Debug)]
 pub struct AnswerTime {
+    /// Of the last minute or two.
     pub shortest: Duration,
     /// Smoothed, including time in queues.
     pub usual: Duration,
