@@ -47,7 +47,6 @@ use std::time::Duration;
 use commands::Commands;
 use discards::Discards;
 use fitness::FitnessCheck;
-pub use forwards::ForwardCounts;
 use forwards::Forwards;
 use healing::Healing;
 use hints::Delivery;
@@ -78,7 +77,7 @@ use reads::Reads;
 use references::References;
 use requests::Requests;
 use retrievals::Retrievals;
-pub use room::{CHUNK_BYTES, DiskSickness, Room};
+pub use room::{CHUNK_BYTES, DiskSickness, ForwardCounts, Room};
 pub use setup::Setup;
 use uploads::Uploads;
 

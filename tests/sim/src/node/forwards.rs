@@ -5,38 +5,16 @@ use std::time::Duration;
 
 use kepler_chunks::forwarding::{self, Chain, ForwardingState, Target};
 use kepler_chunks::write::Request;
-use kepler_types::chunk::ChunkId;
 use kepler_types::link::{Direction, Link};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
-use kepler_types::version::Dot;
 
 use super::Node;
-use super::message::{Question, Reply};
+use super::message::{ForwardedCopy, Question, Reply};
 use super::requests::Sent;
 use super::room::Room;
 use super::uploads::DEADLINE;
 use crate::process::Output;
-
-/// A copy that a follower is to fetch.
-#[derive(Clone, Copy, Debug)]
-pub struct ForwardedCopy {
-    pub placement: u64,
-    pub chunk: ChunkId,
-    pub dot: Dot,
-    pub source: NodeId,
-    pub follower: NodeId,
-}
-
-/// What became of the copies that a writer had forwarded.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ForwardCounts {
-    pub stored: u64,
-    /// The source was silent before it had acknowledged its own copy.
-    pub bypassed: u64,
-    /// The source had acknowledged, but the follower did not get the chunk.
-    pub failed: u64,
-}
 
 #[derive(Default)]
 pub(super) struct Forwards {

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::Speed;
+use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 use kepler_types::wire::Load;
-
-use super::forwards::ForwardedCopy;
 
 /// A question to a peer, as bytes where the machines have a wire form.
 #[derive(Clone, Debug)]
@@ -45,6 +44,16 @@ pub enum Question {
     Exchange(Vec<u8>),
     /// To the fitness monitor: how fast are you?
     Ping,
+}
+
+/// A copy that a follower is to fetch.
+#[derive(Clone, Copy, Debug)]
+pub struct ForwardedCopy {
+    pub placement: u64,
+    pub chunk: ChunkId,
+    pub dot: Dot,
+    pub source: NodeId,
+    pub follower: NodeId,
 }
 
 /// A question to whoever has this identity key, or to anybody at the address.

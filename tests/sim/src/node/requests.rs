@@ -11,8 +11,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Node;
-use super::forwards::ForwardedCopy;
-use super::message::{Addressed, Question};
+use super::message::{Addressed, ForwardedCopy, Question};
 use super::queue::Row;
 use crate::process::Output;
 

@@ -24,7 +24,6 @@ use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::{Dot, Version};
 use kepler_types::wire::Load;
 
-use super::forwards::ForwardCounts;
 use super::queue::Queue;
 use super::witness::Witness;
 use crate::disk::{Data, Disk};
@@ -41,6 +40,16 @@ pub enum DiskSickness {
     Slow(Duration),
     /// No commit ends.
     Hung,
+}
+
+/// What became of the copies that a writer had forwarded.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ForwardCounts {
+    pub stored: u64,
+    /// The source was silent before it had acknowledged its own copy.
+    pub bypassed: u64,
+    /// The source had acknowledged, but the follower did not get the chunk.
+    pub failed: u64,
 }
 
 /// What a kill leaves of a node.

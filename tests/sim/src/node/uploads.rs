@@ -18,8 +18,7 @@ use kepler_types::version::{Content, Dot};
 
 use super::Node;
 use super::commands::{Issued, Upload};
-use super::forwards::ForwardedCopy;
-use super::message::{Question, Reply};
+use super::message::{ForwardedCopy, Question, Reply};
 use super::requests::Sent;
 use super::room::{CHUNK_BYTES, Room};
 use crate::client::shared_of;
