@@ -128,3 +128,6 @@ pub const LOCAL_NAMES: Level = 10;
 /// A member says in its statement how fit it is, and answers a ping with its speed. An earlier release passes that statement
 /// on unchanged, and counts as fit.
 pub const FITNESS: Level = 11;
+
+/// A member takes new secrets from the rounds of a lock-out.
+pub const LOCK_OUT: Level = 11;

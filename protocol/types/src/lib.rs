@@ -22,6 +22,7 @@
 //! | [`level`], [`wire`] | the formats that a member understands; what all messages have in common |
 //! | [`typed`], [`text`] | settings, durations and dates as people type them; types that are serialized as text |
 //! | [`planted`] | bugs that tests enable to show that they find them |
+//! | [`lock_out`] | the rounds that replace the secrets after a theft |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -53,6 +54,7 @@ pub mod key_records;
 pub mod level;
 #[warn(missing_docs)]
 pub mod link;
+pub mod lock_out;
 #[warn(missing_docs)]
 pub mod manifest;
 #[warn(missing_docs)]
