@@ -369,6 +369,8 @@ impl From<OpenError> for PeerError {
 /// Somebody waits for a stream to a member.
 #[derive(Debug)]
 struct Open {
+    /// The identity key that the member must have, if it is pinned.
+    identity: Option<[u8; 32]>,
     to: NodeId,
     protocol: Protocol,
     reply: oneshot::Sender<Result<Lane, OpenError>>,

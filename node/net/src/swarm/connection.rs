@@ -138,7 +138,8 @@ impl Members {
 
     /// Opens a stream to a member, connecting first if need be. The caller bounds how many wait.
     pub(super) fn open(&mut self, open: Open) {
-        let Some(peer_id) = self.by_node.get(&open.to).copied() else {
+        let is_wanted = |found: &PeerId| open.identity.is_none_or(|key| peer_id(&key) == *found);
+        let Some(peer_id) = self.by_node.get(&open.to).copied().filter(is_wanted) else {
             let _ = open.reply.send(Err(OpenError::NotAMember));
             return;
         };

@@ -180,6 +180,23 @@ impl Handle {
         tokio::time::timeout(deadline, Box::pin(calling)).await.unwrap_or(Err(PeerError::TimedOut))
     }
 
+    /// Makes one attempt at a call that only the holder of this identity key may read, whichever node has the name by now.
+    pub async fn call_pinned(
+        &self,
+        to: NodeId,
+        identity: [u8; 32],
+        service: Service,
+        body: &[u8],
+        deadline: Duration,
+    ) -> Result<Bytes, PeerError> {
+        let calling = async {
+            let _turn = turn(self.turns(to).calls).await;
+            let Lane { stream, _load } = self.open(to, Some(identity), Protocol::Call(service)).await?;
+            calls::call(stream, body, &self.inner.limits).await
+        };
+        tokio::time::timeout(deadline, Box::pin(calling)).await.unwrap_or(Err(PeerError::TimedOut))
+    }
+
     /// Puts a chunk and its references on a member's disk. If it has the chunk, no byte of it is sent.
     ///
     /// It fails when it stalls, however long it has taken. References beyond [`MAX_DOTS`] go in further offers.
@@ -510,7 +527,7 @@ impl Handle {
         talk: impl Fn(Stream) -> F,
     ) -> Result<T, PeerError> {
         for pause in RETRY_AFTER {
-            match self.open(to, protocol).await {
+            match self.open(to, None, protocol).await {
                 Ok(Lane { stream, _load }) => match talk(stream).await {
                     Err(PeerError::Unreachable(_)) => {}
                     done => return done,
@@ -520,7 +537,7 @@ impl Handle {
             }
             tokio::time::sleep(pause).await;
         }
-        let Lane { stream, _load } = self.open(to, protocol).await?;
+        let Lane { stream, _load } = self.open(to, None, protocol).await?;
         talk(stream).await
     }
 
@@ -546,13 +563,18 @@ impl Handle {
         }
         let handle = self.clone();
         // Dropped once it is open: a line keeps no swarm alive.
-        let opening = async move { handle.open(to, Protocol::Line).await };
+        let opening = async move { handle.open(to, None, Protocol::Line).await };
         let line = line::open(opening, self.inner.stop.clone(), self.inner.limits.stall);
         lines.insert((to, kind), line.clone());
         line
     }
 
-    async fn open(&self, to: NodeId, protocol: Protocol) -> Result<Lane, OpenError> {
+    async fn open(
+        &self,
+        to: NodeId,
+        identity: Option<[u8; 32]>,
+        protocol: Protocol,
+    ) -> Result<Lane, OpenError> {
         let inner = &self.inner;
         let gone = || OpenError::Dial("this node is shutting down".into());
         if to == inner.node {
@@ -563,7 +585,7 @@ impl Handle {
         }
         let (reply, opened) = oneshot::channel();
         let opening = async {
-            inner.commands.send(Open { to, protocol, reply }).await.map_err(|_| gone())?;
+            inner.commands.send(Open { identity, to, protocol, reply }).await.map_err(|_| gone())?;
             opened.await.unwrap_or_else(|_| Err(OpenError::Stream("the connection ended".into())))
         };
         let late = || OpenError::Dial(format!("no connection within {CONNECT:?}"));

@@ -90,7 +90,13 @@ pub(super) async fn answer_pull(
 async fn open_direct(to: NodeId, server: &Server) -> Option<Lane> {
     let (reply, opened) = oneshot::channel();
     let opening = async {
-        server.opener.get()?.upgrade()?.send(Open { to, protocol: Protocol::Transfer, reply }).await.ok()?;
+        server
+            .opener
+            .get()?
+            .upgrade()?
+            .send(Open { identity: None, to, protocol: Protocol::Transfer, reply })
+            .await
+            .ok()?;
         opened.await.ok()?.ok()
     };
     let lane = tokio::time::timeout(CONNECT, opening).await.ok()??;
