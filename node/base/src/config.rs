@@ -9,6 +9,7 @@ mod certificate;
 mod chunk_dirs;
 mod command;
 mod host;
+mod lock_out;
 mod parse;
 mod proxy;
 mod reader;
@@ -86,6 +87,7 @@ impl Config {
             let source = match setting.source {
                 Some(Source::Flag) => "flag",
                 Some(Source::Environment) => "environment",
+                Some(Source::LockOut) => "the file lock-out in DATA_DIR",
                 None => "default",
             };
             format!("{assignment:width$}  # {source}\n")

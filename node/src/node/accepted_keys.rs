@@ -18,6 +18,11 @@ const FILE: &str = "accepted-keys";
 
 /// A warning if the node has none of the keys with which it last reached other members.
 pub fn warning(config: &Config) -> Option<&'static str> {
+    let secrets = &config.security.lock_out;
+    // The members have sent this key themselves, after the record was written.
+    if secrets.saved.as_ref().is_some_and(|state| secrets.cluster_keys.contains(&state.plan.cluster_key)) {
+        return None;
+    }
     let accepted = std::fs::read_to_string(path(config)).ok()?;
     let own = hashes(config);
     let is_kept = own.lines().any(|hash| accepted.lines().any(|line| line == hash));

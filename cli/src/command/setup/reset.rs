@@ -26,7 +26,7 @@ const DISK_MARKER: &str = "kepler-disk.json";
 
 /// What a node creates in its folders, beside the side files of the database. `adopted/` stays, since it may hold files
 /// that the cluster does not know.
-const NODE_FILES: [&str; 16] = [
+const NODE_FILES: [&str; 17] = [
     "chunks",
     "packs",
     "sealed-packs",
@@ -37,6 +37,7 @@ const NODE_FILES: [&str; 16] = [
     "kepler.db",
     "identity.key",
     "accepted-keys",
+    "lock-out",
     "addresses.json",
     "disks.json",
     "ballast",

@@ -28,6 +28,8 @@ pub struct Setting {
 pub enum Source {
     Flag,
     Environment,
+    /// A lock-out has replaced the secret that was set.
+    LockOut,
 }
 
 #[derive(Default)]
@@ -84,6 +86,14 @@ impl Reader {
     pub fn print_as(&mut self, variable: &str, value: &str) {
         let setting = self.settings.iter_mut().find(|setting| setting.variable == variable);
         setting.expect("the setting is declared").printed = value.to_owned();
+    }
+
+    /// Makes `--print-config` show that a lock-out has replaced a setting by `count` secrets.
+    pub fn print_as_locked_out(&mut self, variable: &str, count: usize) {
+        let setting = self.settings.iter_mut().find(|setting| setting.variable == variable);
+        let setting = setting.expect("the setting is declared");
+        setting.printed = format!("(hidden, {count})");
+        setting.source = Some(Source::LockOut);
     }
 
     pub fn fault(&mut self, variable: &str, message: impl Into<String>) {

@@ -18,7 +18,7 @@ pub fn read(reader: &mut Reader) -> Config {
     let node = node::read(reader.heading("Node"));
     let network = network::read(reader.heading("Network"));
     let storage = storage::read(reader.heading("Storage"));
-    let security = security::read(reader.heading("Security"), &network);
+    let security = security::read(reader.heading("Security"), &network, &node.data_dir);
     let timing = timing::read(reader.heading("Timing"));
     let logs = logs::read(reader.heading("Logs"));
     let warnings = std::mem::take(&mut reader.warnings);

@@ -1,17 +1,18 @@
 //! Keys, tokens and certificates, and when they are required.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use kepler_api::{ChosenId, ChosenSecret};
 use kepler_members::wire::seal::MAX_KEYS;
+use kepler_types::lock_out::{FILE, MemberSecrets};
 use kepler_types::name::Name;
 use kepler_types::typed;
 
 use super::network::NetworkConfig;
 use crate::config::certificate::Certificate;
-use crate::config::parse;
 use crate::config::reader::{Reader, declare};
 use crate::config::secret::{ApiTokens, ClusterKey};
+use crate::config::{lock_out, parse};
 
 /// A key cannot have more grants.
 const MAX_BUCKETS: usize = 32;
@@ -27,6 +28,9 @@ pub struct SecurityConfig {
     /// The files that the fields above came from. They are reloaded when they change.
     pub files: Vec<PathBuf>,
     pub initial_key: Option<InitialKey>,
+    /// The keys and tokens above, with the lock-out that led to them.
+    pub lock_out: MemberSecrets,
+    pub lock_out_file: PathBuf,
 }
 
 /// An S3 key and its buckets, which a cluster creates once.
@@ -47,7 +51,7 @@ pub enum Anonymous {
     Read,
 }
 
-pub fn read(reader: &mut Reader, network: &NetworkConfig) -> SecurityConfig {
+pub fn read(reader: &mut Reader, network: &NetworkConfig, data_dir: &Path) -> SecurityConfig {
     let keys = declare(reader, "CLUSTER_KEY")
         .help(
             "Up to 8 cluster keys, 64 hex digits each, comma-separated; the first is used to send, all are \
@@ -68,7 +72,7 @@ pub fn read(reader: &mut Reader, network: &NetworkConfig) -> SecurityConfig {
         .secret();
     let token_file =
         declare(reader, "API_TOKEN_FILE").help("File of API tokens, mode 0600; instead of API_TOKEN").file();
-    let (api_tokens, derived_keys) = tokens.parse_list(reader, token_file.as_deref(), |tokens| {
+    let (mut api_tokens, derived_keys) = tokens.parse_list(reader, token_file.as_deref(), |tokens| {
         let keys: Vec<_> = tokens.iter().copied().take(MAX_KEYS).map(ClusterKey::derived_from).collect();
         Ok((ApiTokens::parse(tokens.iter().copied())?, keys))
     });
@@ -105,7 +109,20 @@ pub fn read(reader: &mut Reader, network: &NetworkConfig) -> SecurityConfig {
     let files = [key_file, token_file, tls_cert_file, tls_key_file];
     let files = files.into_iter().flatten().map(PathBuf::from).collect();
     let initial_key = read_initial_key(reader);
-    SecurityConfig { cluster_keys, api_tokens, anonymous, certificate, files, initial_key }
+    let lock_out_file = data_dir.join(FILE);
+    let lock_out = lock_out::apply(reader, &lock_out_file, &mut cluster_keys, &mut api_tokens)
+        .map_err(|why| reader.fault("DATA_DIR", format!("cannot read {}: {why}", lock_out_file.display())))
+        .unwrap_or_default();
+    SecurityConfig {
+        cluster_keys,
+        api_tokens,
+        anonymous,
+        certificate,
+        files,
+        initial_key,
+        lock_out,
+        lock_out_file,
+    }
 }
 
 fn read_initial_key(reader: &mut Reader) -> Option<InitialKey> {

@@ -36,7 +36,7 @@ const NOTE_TEXT: &str = "This disk was adopted from another node. What it had th
 const INCOMPLETE: &str = "INCOMPLETE";
 
 /// What moves from an adopted data directory to `adopted/`, beside the files whose names begin with `kepler.db`.
-const OF_THE_NODE: [&str; 10] = [
+const OF_THE_NODE: [&str; 11] = [
     "packs",
     "identity.key",
     "cluster",
@@ -44,6 +44,7 @@ const OF_THE_NODE: [&str; 10] = [
     "disks.json",
     "addresses.json",
     "accepted-keys",
+    "lock-out",
     kepler_api::LEFT_FILE,
     "ballast",
     "thumbnail-cache",
