@@ -165,6 +165,7 @@ impl Node {
         let Services { keys, cluster, responder, .. } = &*services;
         keys.secrets.set_cluster_keys(config.security.cluster_keys.clone());
         responder.set_api_tokens(&config.security.api_tokens);
+        services.lock_out_rounds.set_secrets(&config.security);
         tasks.spawn_awaited("clock", cluster.clone().await_clock());
         let latest = Arc::new(membership::Latest::default());
         let foreign = ForeignClusters::new(&config, handles.roster_status.clone(), catalog.clone());

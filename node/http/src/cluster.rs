@@ -11,7 +11,7 @@ use kepler_api as api;
 use kepler_api::endpoint::{
     CancelForget, ChangeDisk, ChangeMemberDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub,
     FollowEvents, ForgetNode, GetAddress, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy,
-    GetRing, GetStatus, GetSummary, LeaveCluster, ListDisks, ListMemberDisks, ListTasks, LocateFile,
+    GetRing, GetStatus, GetSummary, LeaveCluster, ListDisks, ListMemberDisks, ListTasks, LocateFile, LockOut,
     PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
 };
 use kepler_api::{Event, Lagged};
@@ -178,6 +178,17 @@ pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accept
 
 pub(crate) async fn cancel_forget(call: Call, params: CancelForget) -> Result<api::Accepted, Failure> {
     Ok(call.services.operator().await?.cancel_forget(params.node.into_iter().collect()).await?)
+}
+
+pub(crate) async fn lock_out(
+    call: Call,
+    _: LockOut,
+    request: api::LockOutRequest,
+) -> Result<api::LockOutProgress, Failure> {
+    if request.stolen.len() > MOST_FORGOTTEN {
+        return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
+    }
+    Ok(call.services.operator().await?.lock_out(request).await?)
 }
 
 pub(crate) async fn plan_release(call: Call, _: PlanRelease) -> Result<api::Release, Failure> {

@@ -141,6 +141,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(cluster::leave),
         handle(cluster::forget),
         handle(cluster::cancel_forget),
+        handle_json(cluster::lock_out),
         handle(cluster::plan_release),
         handle(cluster::release),
         handle(cluster::redundancy),

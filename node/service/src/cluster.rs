@@ -3,6 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `invitations` | invitations for new machines |
+//! | `lock_out` | new secrets for the members that stay after a theft |
 //! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
 //! | `room` | the free space, and whether the other members can hold the data of one that goes |
 //! | `operations` | locate, verify, scrub, repair and disks |
@@ -19,6 +20,7 @@ mod failed_reads;
 pub(crate) mod health_watch;
 pub(crate) mod https;
 pub(crate) mod invitations;
+pub(crate) mod lock_out;
 pub(crate) mod operations;
 mod redundancy;
 mod release;
@@ -60,6 +62,7 @@ use self::dynamic_dns::DynamicDns;
 use self::failed_reads::FailedReads;
 use self::https::Https;
 use self::invitations::Invitations;
+use self::lock_out::{LockOutCoordinator, LockOutRounds};
 use self::operations::Operations;
 use crate::people::keys::Secrets;
 use crate::people::{PeopleServices, Syncs};
@@ -109,6 +112,8 @@ struct LastContact {
 pub(crate) struct ClusterServices {
     pub cluster: Arc<Cluster>,
     pub invitations: Arc<Invitations>,
+    pub lock_out: Arc<LockOutCoordinator>,
+    pub lock_out_rounds: Arc<LockOutRounds>,
     pub operations: Operations,
     pub alerts: Arc<Alerts>,
     pub https: Arc<Https>,
@@ -122,7 +127,15 @@ impl ClusterServices {
         let cluster = Arc::new(Cluster::new(storage, people));
         let https = Arc::new(Https::new(storage, keys.secrets.clone()));
         let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
+        let rounds = Arc::new(LockOutRounds::new(storage.past.clone(), keys.secrets.clone()));
+        let handles = storage.handles.clone();
         Self {
+            lock_out: Arc::new(LockOutCoordinator {
+                handles,
+                cluster: cluster.clone(),
+                rounds: rounds.clone(),
+            }),
+            lock_out_rounds: rounds,
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.authenticator.clone())),
             operations: Operations::new(storage),
             alerts: Arc::new(Alerts::new(storage, keys.secrets.clone(), cluster.clone(), address.clone())),

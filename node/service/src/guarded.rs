@@ -51,6 +51,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 pub use self::operator::OperatorServices;
+use crate::cluster::invitations::LOCK_OUT_UNFINISHED;
 use crate::common::error::RevokedKeyError;
 use crate::{
     Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
@@ -219,10 +220,14 @@ impl GuardedServices {
 
     async fn check_operator(&self) -> Result<(), OperatorError> {
         self.check_not_revoked().await?;
-        if self.caller.may_all(Right::Admin, "") {
-            return Ok(());
+        if !self.caller.may_all(Right::Admin, "") {
+            return Err(OperatorError::Denied(self.refusal("operate this cluster")));
         }
-        Err(OperatorError::Denied(self.refusal("operate this cluster")))
+        // A thief has every access key until the lock-out has reset them.
+        if self.caller.id != CallerId::Root && self.services.lock_out_rounds.is_locking_out() {
+            return Err(OperatorError::Denied(LOCK_OUT_UNFINISHED.to_owned()));
+        }
+        Ok(())
     }
 
     /// An invitation yields the cluster key, so it takes the permission to do everything.

@@ -45,6 +45,7 @@ pub use self::cluster::address::{ClusterAddress, HomeGateways};
 pub use self::cluster::alerts::Alerts;
 pub use self::cluster::https::{Https, ServedCertificate};
 pub use self::cluster::invitations::{Invitations, InviteError};
+pub use self::cluster::lock_out::LockOutRounds;
 pub use self::common::config::{Config, Limits};
 pub use self::common::error::{AdminError, BodyError, MissingResource, OperatorError, ReadError, WriteError};
 use self::common::random;

@@ -60,6 +60,9 @@ pub struct Services {
     pub cluster: Arc<cluster::Cluster>,
     /// Invitations for new machines.
     pub invitations: Arc<cluster::invitations::Invitations>,
+    /// This node's part in a lock-out.
+    pub lock_out_rounds: Arc<cluster::lock_out::LockOutRounds>,
+    pub(crate) lock_out: Arc<cluster::lock_out::LockOutCoordinator>,
     /// Messages about health.
     pub alerts: Arc<cluster::alerts::Alerts>,
     /// The cluster's address at home.
@@ -124,6 +127,8 @@ impl Services {
             backups,
             cluster: cluster.cluster,
             invitations: cluster.invitations,
+            lock_out_rounds: cluster.lock_out_rounds,
+            lock_out: cluster.lock_out,
             alerts: cluster.alerts,
             address: cluster.address,
             https: cluster.https,

@@ -16,6 +16,7 @@ use kepler_service::Services;
 use kepler_store as store;
 use kepler_store::{Store, Unreadable};
 use kepler_types::chunk::{Chunk, ChunkId};
+use kepler_types::lock_out::RoundRequest;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 use tokio::sync::mpsc;
@@ -75,6 +76,8 @@ async fn answer_operator(call: Inbound, services: Arc<Services>) {
         minicbor::to_vec(services.disks.answer(question).await)
     } else if let Ok(request) = minicbor::decode::<RoomRequest>(&call.body) {
         minicbor::to_vec(services.discards.answer(request).await)
+    } else if let Ok(request) = minicbor::decode::<RoundRequest>(&call.body) {
+        minicbor::to_vec(services.lock_out_rounds.answer(call.from.key, request).await)
     } else {
         debug!(peer = %call.from.node, "unknown peer request");
         return;

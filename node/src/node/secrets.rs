@@ -1,4 +1,4 @@
-//! Keys, tokens and the certificate of a running node: read again when their files change or on SIGHUP.
+//! Keys, tokens and the certificate of a running node: read again when their files change, on SIGHUP, and in a lock-out.
 //!
 //! Invariant: what cannot be used changes nothing. A file that is half written, empty or malformed is
 //! reported, and the secrets in use stay in use.
@@ -40,7 +40,7 @@ pub(super) struct Secrets {
     gateway: gateway::Config,
     files: Vec<PathBuf>,
     hangup: Signal,
-    /// Whether a signal has asked for a reload.
+    /// Whether a signal or a lock-out has asked for a reload.
     is_requested: bool,
     /// The files at the last step; `None` before the first.
     seen: Option<Vec<Stamp>>,
@@ -97,6 +97,7 @@ impl Worker for Secrets {
     async fn wait(&mut self) {
         self.is_requested = tokio::select! {
             signal = self.hangup.recv() => signal.is_some(),
+            () = self.services.lock_out_rounds.round_saved() => true,
             () = tokio::time::sleep(LOOK_EVERY), if !self.files.is_empty() => false,
         };
     }
@@ -134,6 +135,7 @@ async fn replace(
     if let (Some(tls), Some(certificate)) = (&gateway.tls, &security.certificate) {
         tls.set(certificate.clone());
     }
+    services.lock_out_rounds.set_secrets(security);
     Ok(())
 }
 

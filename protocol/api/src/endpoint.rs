@@ -181,7 +181,8 @@ operations! {
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     GetSummary, GetAddress,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
-    ChangeDisk, LeaveCluster, ForgetNode, CancelForget, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
+    ChangeDisk, LeaveCluster, ForgetNode, CancelForget, LockOut,
+    PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
     StartFollowing, StopFollowing,
 

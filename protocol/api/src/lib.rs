@@ -12,6 +12,7 @@
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `credentials`, `key_reset` | chosen S3 credentials; replacing the master secret |
+//! | `lock_out` | locking a stolen machine out |
 //! | `second_factor` | authenticator apps and recovery codes |
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
@@ -58,6 +59,7 @@ mod installation;
 mod invitation;
 mod key_reset;
 mod link;
+mod lock_out;
 mod login;
 mod operations;
 mod pages;
@@ -104,6 +106,7 @@ use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use key_reset::*;
 pub use link::*;
+pub use lock_out::*;
 pub use login::*;
 pub use operations::*;
 pub use pages::*;

@@ -193,6 +193,7 @@ def operations(_):
     admin("POST /v1/cluster/leave", status=409)
     admin("POST /v1/cluster/forget/{node}", node="n1", status=409)
     admin("DELETE /v1/cluster/forget/{node}", node="n1", status=409)
+    admin("POST /v1/cluster/lock-out", {"stolen": ["n1"]}, status=409)
     admin("DELETE /v1/records/{version}", version="n1.0000000000000001.1", status=404)
 
 

@@ -44,6 +44,10 @@ const USED_KEPT_FOR: Duration = Duration::from_secs(30 * 86_400);
 /// The name of the machine in the forecast of an invitation.
 const NEWCOMER: &str = "the-new-machine";
 
+/// The refusal of all that could yield the new secrets of a lock-out.
+pub(crate) const LOCK_OUT_UNFINISHED: &str =
+    "a lock-out is not finished: unless it is running, repeat `kepler cluster lock-out`";
+
 #[derive(Debug, thiserror::Error)]
 pub enum InviteError {
     /// There is nothing to hand over.
@@ -64,6 +68,8 @@ pub enum InviteError {
 struct Secrets {
     cluster_keys: Vec<ClusterKey>,
     api_tokens: ApiTokens,
+    /// While it is set, the secrets are withheld: a thief may have an invitation.
+    is_locking_out: bool,
 }
 
 pub struct Invitations {
@@ -103,7 +109,8 @@ impl Invitations {
     pub fn set_secrets(&self, security: &SecurityConfig) {
         let cluster_keys = security.cluster_keys.clone();
         let api_tokens = security.api_tokens.clone();
-        *self.secrets.lock() = Secrets { cluster_keys, api_tokens };
+        *self.secrets.lock() =
+            Secrets { cluster_keys, api_tokens, is_locking_out: security.lock_out.is_locking_out };
     }
 
     /// Makes an invitation, durable on a majority. Its forecast is for a machine of `capacity` bytes, or like the largest member.
@@ -247,7 +254,7 @@ impl Invitations {
             return Ok(Answer::Refused(ledger::without_entry(request, wall_clock())));
         }
         let name_use = self.name_use(self.promised_names().await.map_err(WriteError::from)?);
-        let Secrets { cluster_keys, api_tokens } = self.secrets()?;
+        let Secrets { cluster_keys, api_tokens, .. } = self.secrets()?;
         let name = match self.procedures.run(spend(request.clone(), wall_clock(), name_use), None).await? {
             Ok(name) => name,
             Err(refusal) => return Ok(Answer::Refused(refusal)),
@@ -319,6 +326,8 @@ impl Invitations {
         let secrets = self.secrets.lock().clone();
         if secrets.cluster_keys.is_empty() || secrets.api_tokens.is_empty() {
             Err(InviteError::NoSecrets)
+        } else if secrets.is_locking_out {
+            Err(WriteError::Denied(LOCK_OUT_UNFINISHED.to_owned()).into())
         } else {
             Ok(secrets)
         }

@@ -57,6 +57,11 @@ impl OperatorServices<'_> {
         self.services.cluster.cancel_forget(nodes).await
     }
 
+    /// Runs one step of a lock-out.
+    pub async fn lock_out(&self, request: api::LockOutRequest) -> Result<api::LockOutProgress, AdminError> {
+        self.services.lock_out.clone().run(request).boxed().await
+    }
+
     /// What [`Self::release`] would give up.
     pub async fn plan_release(&self) -> api::Release {
         self.services.cluster.plan_release().await

@@ -163,6 +163,7 @@ does POST /v1/disks/node-a {"action": "drain", "disk": "/a"}
 does POST /v1/cluster/leave
 does POST /v1/cluster/forget/node-b
 does DELETE /v1/cluster/forget/node-b
+does POST /v1/cluster/lock-out {"stolen": ["node-b"]}
 does GET /v1/cluster/release
 does POST /v1/cluster/release?plan=a
 does PUT /v1/cluster/redundancy {"redundancy": "copies"}

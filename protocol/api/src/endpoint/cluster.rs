@@ -268,6 +268,17 @@ endpoint! {
 }
 
 endpoint! {
+    /// Runs one step of `kepler cluster lock-out`.
+    ///
+    /// From `accept` on, this needs the new API token, which is only in the data directories of the staying members.
+    pub struct LockOut;
+    Post "/v1/cluster/lock-out": Json<api::LockOutRequest> => Json<api::LockOutProgress>,
+    audience: Audience::Cluster,
+    example: r#"{"stolen": ["attic"]}"#,
+    success: "The step is done on all staying members.",
+}
+
+endpoint! {
     /// Cancels removals that wait on this node.
     ///
     /// If one of them does not, the response is 409, and none is cancelled.

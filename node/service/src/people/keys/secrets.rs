@@ -82,6 +82,14 @@ impl Secrets {
         })
     }
 
+    /// Whether the master secret in this node's catalog is encrypted with one of its cluster keys other than the first.
+    pub(crate) async fn needs_earlier_key(&self) -> Result<bool, ReadError> {
+        let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else {
+            return Ok(false);
+        };
+        Ok(matches!(open_masters(&sealed.value, &self.known.cluster_keys()), Some((_, false))))
+    }
+
     pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
         let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
         if let Some((masters, false)) = open_masters(&sealed.value, &self.known.cluster_keys())
