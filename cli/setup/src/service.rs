@@ -23,6 +23,7 @@ use kepler_requests::login::user_folder;
 
 pub use self::access::SettingPath;
 use self::access::{Obstacle, UnitAccess};
+use super::lock_out::update_settings;
 use super::settings::{Port, Settings, Syntax, replace_private};
 
 const UNIT: &str = "kepler-node.service";
@@ -150,8 +151,25 @@ impl Service {
         Ok(Self { folder, default_data_dir, manager, lock: None })
     }
 
-    /// The saved settings; a missing file has none.
+    /// The saved settings; a missing file has none. After a lock-out they have its secrets.
     pub fn settings(&self) -> Result<Settings> {
+        let mut settings = self.settings_in_file()?;
+        let data_dir = self.data_dir(&settings);
+        update_settings(&mut settings, &data_dir)?;
+        Ok(settings)
+    }
+
+    /// Writes the secrets of a lock-out to the settings file, where they outlast the data directory.
+    pub fn save_new_secrets(&self) -> Result<()> {
+        let mut settings = self.settings_in_file()?;
+        let data_dir = self.data_dir(&settings);
+        if update_settings(&mut settings, &data_dir)? {
+            settings.save(&self.settings_file())?;
+        }
+        Ok(())
+    }
+
+    fn settings_in_file(&self) -> Result<Settings> {
         if !self.starts_at_boot() {
             return Settings::load(&self.settings_file(), Syntax::Plain);
         }

@@ -10,6 +10,7 @@ use kepler_protocol::invitation::Invitation;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 
+use crate::lock_out::update_settings;
 use crate::service::{CLAIM_FILE, SETTINGS_FILE, SETTINGS_SOURCE, lock_folder, node_program};
 use crate::settings::{Settings, Syntax, replace_private};
 
@@ -49,7 +50,9 @@ impl Volume {
     }
 
     pub fn settings(&self) -> Result<Settings> {
-        Settings::load(&self.settings_file(), Syntax::Plain)
+        let mut settings = Settings::load(&self.settings_file(), Syntax::Plain)?;
+        update_settings(&mut settings, &self.path)?;
+        Ok(settings)
     }
 
     /// The cluster that the data belongs to, if the node has recorded it.

@@ -1,0 +1,42 @@
+//! The secrets that a lock-out has saved in a node's data directory.
+
+use std::path::Path;
+
+use anyhow::Result;
+use kepler_protocol::typed;
+use kepler_types::lock_out::{FILE, LockOutState, Round};
+
+use crate::settings::Settings;
+
+/// The API token of the latest lock-out, unless `configured` is a later one.
+pub fn api_token(data_dir: &Path, configured: Option<String>) -> Option<String> {
+    match load(data_dir) {
+        Some(state) if configured.as_ref().is_none_or(|token| state.replaces(token)) => {
+            Some(state.plan.api_token)
+        }
+        _ => configured,
+    }
+}
+
+/// Replaces the secrets that a finished lock-out has ended, and returns whether there was one. Secret files are left to
+/// the node, since another program may own them.
+pub(crate) fn update_settings(settings: &mut Settings, data_dir: &Path) -> Result<bool> {
+    let Some(state) = load(data_dir).filter(|state| state.round == Round::Finish) else { return Ok(false) };
+    let keys = entries(&settings.get("CLUSTER_KEY").unwrap_or_default().to_ascii_lowercase());
+    let tokens = entries(&settings.get("API_TOKEN").unwrap_or_default());
+    if !keys.iter().chain(&tokens).any(|secret| state.replaces(secret)) {
+        return Ok(false);
+    }
+    settings.set("CLUSTER_KEY", &state.cluster_keys(&keys).join(","))?;
+    settings.set("API_TOKEN", &state.api_tokens(&tokens).join(","))?;
+    Ok(true)
+}
+
+fn entries(text: &str) -> Vec<String> {
+    typed::entries(text).into_iter().map(str::to_owned).collect()
+}
+
+/// The node itself reports a file that cannot be read, and does not start.
+fn load(data_dir: &Path) -> Option<LockOutState> {
+    LockOutState::from_bytes(&std::fs::read(data_dir.join(FILE)).ok()?)
+}
