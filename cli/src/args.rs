@@ -31,6 +31,8 @@ pub use kepler_terminal::flags::{Durability, Replace};
 pub use self::access::{Create, Key, Share};
 pub use self::backup::{AddBackup, Alert, Backup, EmailFlags};
 pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup};
+#[cfg(target_os = "linux")]
+pub use self::cluster::LockOut;
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::{Disk, DiskFlags};
 pub use self::files::{Append, Copy, Find, Get, Most, Put};

@@ -62,7 +62,11 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
     let has_address = given.url.is_some()
         || matches!(
             args.command,
-            Command::Login { address: Some(_), .. } | Command::Init(_) | Command::Join(_) | Command::Dev(_)
+            Command::Login { address: Some(_), .. }
+                | Command::Init(_)
+                | Command::Join(_)
+                | Command::Dev(_)
+                | Command::Cluster(args::Cluster::LockOut(_))
         );
     match run_with(given, output, args.command).await {
         Err(error) if !has_address && !output.is_json() => Err(login::explain_missing(error)),
@@ -90,6 +94,10 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         Command::Reset(flags) => return setup::reset::run(output, flags).await,
         #[cfg(target_os = "linux")]
         Command::Service { hook } => return setup::hooks::run(hook),
+        #[cfg(target_os = "linux")]
+        Command::Cluster(args::Cluster::LockOut(flags)) => {
+            return setup::lock_out::run(output, flags, given).await;
+        }
         Command::Doctor => return doctor::run(client.await?, output, given).await,
         #[cfg(target_os = "linux")]
         Command::Dev(options) => return dev::run(output, options).await,
@@ -102,6 +110,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         | Command::Stop(_)
         | Command::Reset(_)
         | Command::Service { .. }
+        | Command::Cluster(args::Cluster::LockOut(_))
         | Command::Dev(_) => anyhow::bail!("nodes run only on Linux: use `kepler login` to reach one"),
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
@@ -257,6 +266,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         | Command::Stop(_)
         | Command::Reset(_)
         | Command::Service { .. }
+        | Command::Cluster(args::Cluster::LockOut(_))
         | Command::Doctor
         | Command::Dev(_)
         | Command::Key(args::Key::Generate)

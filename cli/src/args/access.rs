@@ -35,7 +35,7 @@ pub enum Key {
     /// End every key, device, link and invitation after a theft.
     ///
     /// Replaces the master secret, removes all second factors and the passwords of admins, and pauses the backups. Files,
-    /// users and shared folders stay. First forget the stolen machine, and rotate CLUSTER_KEY and API_TOKEN.
+    /// users and shared folders stay. If a machine of the cluster was stolen, use `kepler cluster lock-out`.
     #[command(after_help = "Example:
   kepler key reset --dry-run")]
     Reset {

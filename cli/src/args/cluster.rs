@@ -7,6 +7,28 @@ use kepler_protocol::api;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
 
+#[derive(ClapArgs, Debug)]
+pub struct LockOut {
+    /// The stolen machines.
+    #[arg(required = true, value_name = "NODE")]
+    pub nodes: Vec<NodeId>,
+    /// Leave out a machine that is off. It needs a new invitation afterwards.
+    #[arg(long, value_name = "NODE")]
+    pub without: Vec<NodeId>,
+    /// Give up what only the stolen machines hold. The survivor of two needs this.
+    #[arg(long)]
+    pub lost: bool,
+    /// Accept a name that the cluster no longer knows.
+    #[arg(long)]
+    pub forgotten: bool,
+    /// Do not ask. A script needs this.
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Only show which machines would stay.
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+}
+
 #[derive(Subcommand, Debug)]
 pub enum Cluster {
     /// Show each member's state and whether this node is ready.
@@ -76,6 +98,15 @@ pub enum Cluster {
         #[arg(long, conflicts_with = "lost")]
         cancel: bool,
     },
+    /// Lock a stolen machine out.
+    ///
+    /// Gives all remaining machines a new cluster key and API token, removes the stolen one, and resets all keys
+    /// as `kepler key reset` does. Run it on a machine that stays, and repeat it if it is interrupted. For a node
+    /// that is set up by variables, set its DATA_DIR, HTTP_PORT and API_TOKEN.
+    #[command(after_help = "Examples:
+  kepler cluster lock-out attic
+  kepler cluster lock-out attic --without cabin")]
+    LockOut(LockOut),
     /// Free the space of chunks that no file names.
     ///
     /// After `forget --lost`, or when a database is older than its chunks, such chunks may be all that is left

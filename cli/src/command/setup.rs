@@ -1,7 +1,8 @@
-//! `kepler init`, `join`, `run`, `start`, `stop` and `reset`.
+//! `kepler init`, `join`, `run`, `start`, `stop`, `reset` and `cluster lock-out`.
 
 mod finish;
 pub mod hooks;
+pub mod lock_out;
 mod rejoin;
 pub mod reset;
 pub mod run;
@@ -282,6 +283,7 @@ fn refuse_other_node(draft: &Draft, is_named: bool) -> Result<(), Failure> {
 pub fn start(output: &Output, scope: Scope) -> Result<()> {
     let (service, settings) = existing(scope)?;
     refuse_if_left(&service, &settings)?;
+    save_new_secrets(&service);
     service.claim_paths(&settings, &settings, &[])?;
     warn_of_mistakes(&service, &settings);
     let was_running = service.is_running();
@@ -326,6 +328,13 @@ fn existing(scope: Scope) -> Result<(Service, Settings)> {
     }
     let settings = service.settings()?;
     Ok((service, settings))
+}
+
+/// A settings file that cannot be written must not keep the node from starting.
+fn save_new_secrets(service: &Service) {
+    if let Err(error) = service.save_new_secrets() {
+        complain(&format!("warning: could not update the secrets in the settings: {error:#}"));
+    }
 }
 
 /// The invitation in the arguments, or else on standard input, where it may span lines.

@@ -31,11 +31,17 @@ pub async fn run(client: &Client, output: &Output, yes: bool, dry_run: bool) -> 
         .context("the reset may be incomplete: run `kepler login` with the API token, and repeat it")?;
     let saved = update_login(client.login(), &outcome);
     // The new key is shown also if it could not be saved.
-    output.print(&outcome, |outcome| report(outcome, matches!(saved, Ok(true))))?;
+    print_outcome(output, &outcome, matches!(saved, Ok(true)))?;
+    saved.map(drop).context("the keys were reset, but the login was not saved: run `kepler login`")
+}
+
+/// `is_saved` says whether the saved login has the caller's key.
+pub fn print_outcome(output: &Output, outcome: &KeyResetOutcome, is_saved: bool) -> Result<()> {
+    output.print(outcome, |outcome| report(outcome, is_saved))?;
     for text in &outcome.warnings {
         output.warn(&json!({ "type": "warning", "warning": "not_replaced", "text": text }), text);
     }
-    saved.map(drop).context("the keys were reset, but the login was not saved: run `kepler login`")
+    Ok(())
 }
 
 /// Gives the saved login the new certificate and key, as far as it has those that were `used`. Returns whether it has the

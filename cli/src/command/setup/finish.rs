@@ -155,7 +155,7 @@ pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
 
 /// Lets the saved login fail over to the other members. On a new cluster this creates the certificate, which needs a
 /// majority.
-async fn pin_login(client: &Client) -> Result<()> {
+pub(super) async fn pin_login(client: &Client) -> Result<()> {
     let mut cluster = PinnedCluster::new(client.call(IssueLoginCertificate).send().await?);
     cluster.learn(&client.call(GetLogin::default()).send().await?);
     with_pin(client.login(), cluster).save(&login::path()?)
