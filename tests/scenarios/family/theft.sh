@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Keeps a copy of one node, follows the guide's page on a theft, and tries every credential from before.
+# Keeps a stolen node running, follows the guide's page on a theft, and tries every credential from before.
 . "$(dirname "$0")/../../harness/shell/family.sh"
 demand aws oathtool script
 export S3_ACCESS_KEY=wiki S3_SECRET_KEY=the-chosen-secret
@@ -7,7 +7,7 @@ export S3_ACCESS_KEY=wiki S3_SECRET_KEY=the-chosen-secret
 # guide NUMBER: prints a block of the page's commands, with the names of this cluster.
 guide() {
   awk -v wanted="$1" '/^```/ { fences++; next } fences == 2 * wanted - 1' "$root/docs/guide/THEFT.md" |
-    sed "s/attic/n4/; s/:3000/:3001/; s|nas:/mnt|n1:$work|"
+    sed "s/^sudo //; s/attic/n3/; s|nas:/mnt|n1:$work|"
 }
 saved() { env -u KEPLER_TOKEN -u KEPLER_URL "$@"; }
 laptop() { XDG_CONFIG_HOME=$work/laptop saved kepler "$@"; }
@@ -39,7 +39,7 @@ all_answer() {
 
 nothing_works() {
   local node
-  for node in 1 2 3; do
+  for node in 1 2; do
     eventually caught_up "$node"
     eventually is_refused_by "$node"
     on "$node" all_answer '40[13]'
@@ -51,23 +51,51 @@ nothing_works() {
 }
 is_refused_by() { ! on "$1" by "${keys[1]}" api GET me; }
 
-# rotate CLUSTER-KEYS API-TOKENS: one round.
-rotate() {
-  local node reloads
-  for node in 1 2 3; do
-    reloads=$(grep -c 'reloaded keys' "n$node.log" || true)
-    kill -STOP "$(<"n$node.pid")"
-    write_secrets "$node" "$@"
-    kill -CONT "$(<"n$node.pid")"
-    kill -HUP "$(<"n$node.pid")"
-    eventually has_reloaded "$node" "$reloads"
-  done
-  eventually kepler health
+# beside_n1 COMMAND...: runs it with the variables of n1, whose token is that from before the theft.
+beside_n1() { DATA_DIR=kepler-data/n1 HTTP_PORT=3001 API_TOKEN_FILE=n1.token saved "$@"; }
+lock_out() { beside_n1 kepler cluster lock-out "$@"; }
+cabin() { HOME=$work/cabin XDG_CONFIG_HOME=$work/cabin/.config saved env -u CLUSTER_KEY kepler "$@"; }
+
+# Reads the secrets that n1 has saved. In CBOR, `x@` precedes a text of 64 bytes, and `x0` one of 48.
+learn_secrets() {
+  [[ $(tr -cd '[:print:]' <kepler-data/n1/lock-out) =~ x@([0-9a-f]{64})x0([0-9a-f]{48}) ]]
+  new_key=${BASH_REMATCH[1]}
+  api_token=${BASH_REMATCH[2]}
+  KEPLER_TOKEN=$api_token
 }
-has_reloaded() { [ "$(grep -c 'reloaded keys' "n$1.log")" -gt "$2" ]; }
-write_secrets() {
-  install -m 600 <(tr , '\n' <<<"$2") "n$1.key"
-  install -m 600 <(tr , '\n' <<<"$3") "n$1.token"
+
+# has_no_new_secret PATH...
+has_no_new_secret() {
+  if grep -rlF -e "$new_key" -e "$api_token" "$@"; then fail 'a new secret has leaked'; fi
+}
+
+# interrupt STOLEN CHECK...: sends the command's requests up to its last, and kills n1 after each.
+interrupt() {
+  local step request="\"stolen\": [\"$1\"], \"lost\": true"
+  request+=", \"identities\": $(api POST cluster/lock-out "{$request}" | jq .identities)"
+  for step in accept send remove retire reset; do
+    if [ "$step" = reset ]; then
+      eventually kepler key reset --yes
+    else
+      api POST cluster/lock-out "{$request, \"step\": \"$step\"}"
+    fi
+    crash 1
+    START_PROBE=healthz start 1
+    learn_secrets
+    refuses 'lock-out is not finished' api POST invitations '{}'
+    [ "$step" != accept ] || "${@:2}"
+  done
+  eventually caught_up 1
+}
+
+old_admins_are_refused() {
+  local node
+  for node in 1 2; do
+    eventually caught_up "$node"
+    on "$node" answers 401 /v1/me --oauth2-bearer "$old_token"
+    refuses 'lock-out is not finished' on "$node" by "$anna" api GET key-reset
+    refuses 'lock-out is not finished' on "$node" by "$anna" api POST invitations '{}'
+  done
 }
 
 # An earlier cluster leaves a key whose secret does not follow from the master secret.
@@ -82,11 +110,12 @@ foreign_snapshot=$(last_snapshot)
 crash 1
 
 old_key=$(kepler key generate)
-for node in 1 2 3 4; do
-  write_secrets "$node" "$old_key" "$api_token"
-  configure "$node" CLUSTER_KEY= API_TOKEN= "CLUSTER_KEY_FILE=n$node.key" "API_TOKEN_FILE=n$node.token"
-done
-cluster 4
+old_token=$api_token
+install -m 600 <(echo "$old_key") n1.key
+install -m 600 <(echo "$old_token") n1.token
+configure 1 CLUSTER_KEY= API_TOKEN= CLUSTER_KEY_FILE=n1.key API_TOKEN_FILE=n1.token
+for node in 2 3; do configure "$node" "CLUSTER_KEY=$old_key" "API_TOKEN=$old_token"; done
+cluster 3
 kepler backup restore "n1:$work/usb/kepler" --password-file password
 anna=$(new_member anna --admin)
 ben=$(new_member ben --home ben)
@@ -114,36 +143,32 @@ refuses code-required sign_in dora
 kepler backup add usb "n1:$work/usb/kepler" --password-file password >/dev/null
 kepler backup run usb --wait
 own_snapshot=$(last_snapshot)
-eventually caught_up 4
-crash 4
-ok 'every credential works, and n4 is gone with its disk and its settings'
+eventually caught_up 3
+ok 'every credential works, and n3 is stolen while it runs'
 
-eventually bash -ec "$(guide 1)"
 refuses 'kepler cluster members' kepler cluster forget typo
-old_token=$api_token
-new_key=$(kepler key generate)
-api_token=$(kepler key generate)
-rotate "$old_key,$new_key" "$old_token,$api_token"
-KEPLER_TOKEN=$api_token
-rotate "$new_key,$old_key" "$api_token,$old_token"
-refuses 'finish the rotation' kepler key reset --yes
-rotate "$new_key" "$api_token"
-refuses 'add --yes' kepler key reset
-by "$anna" api POST invitations '{}' >/dev/null
-before_reset=$(new_token "{$reader}")
-ok "after the rotation alone, an admin's old key still obtains the new secrets"
+refuses 'check the name' lock_out typo --yes
+refuses 'a member that stays' lock_out n1 --yes
+refuses 'no majority' lock_out n3 --without n2 --yes
+refuses 'add --yes' lock_out n3
+refuses 'changed since the preview' api POST cluster/lock-out '{"stolen": ["n3"], "step": "accept"}'
+[ ! -e kepler-data/n1/lock-out ]
+ok 'a refused lock-out changes nothing'
 
-crash 3
-saved bash -ec "$(guide 2 | head -n 1)" <<<"$api_token"
-saved script --quiet --return --command "$(guide 2 | tail -n +2)" /dev/null <<<y
-start 3
+interrupt n3 old_admins_are_refused
+eventually lock_out n3 --dry-run
+beside_n1 script --quiet --return --command "$(guide 1)" lock-out.log <<<y
 saved kepler ls
+crash 2
+start 2
+NODE_ID=n2 CLUSTER_KEY=$old_key kepler-node --print-config | grep '^CLUSTER_KEY=.*lock-out'
+eventually caught_up 1
 refuses paused kepler backup run usb
-cheap_repository usb/kepler-new
-saved bash -ec "$(guide 3) --password-file password" >/dev/null
-kepler backup run usb --wait
+cheap_repository usb/kepler/new
+saved bash -ec "$(guide 2 | sed '/ add /s/$/ --password-file password/')" >/dev/null
+kepler backup run usb2 --wait
 nothing_works
-ok 'no credential works, also on the node that was off'
+ok 'no credential works, also after restarts with the old settings'
 
 for snapshot in "$foreign_snapshot" "$own_snapshot"; do
   kepler backup restore "n1:$work/usb/kepler" --password-file password --snapshot "$snapshot"
@@ -151,11 +176,11 @@ done
 nothing_works
 ok 'the old backup brings none back'
 
-code=$(saved bash -ec "$(guide 4) --json" | jq '{user: "anna", code, password: "battery staple"}')
+code=$(saved bash -ec "$(guide 3) --json" | jq '{user: "anna", code, password: "battery staple"}')
 by "$(post sessions "$code" | jq --raw-output .token)" kepler user list
 sign_in dora
-ben=$(on 3 sign_in ben | jq --raw-output .token)
-for node in 1 2 3; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
+ben=$(on 2 sign_in ben | jq --raw-output .token)
+for node in 1 2; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
 laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
 grep -q 'keys were reset' said
 grep -q 'may keep the earlier login' said
@@ -164,11 +189,43 @@ eventually kepler cat ben/later
 kill "$sync"
 ok 'people sign in again, and have their files'
 
-START_PROBE=healthz start 4
-eventually on 4 by "$old_token" health_says unavailable
-on 4 answers 503 /v1/files/ben/b --request PUT --data text --oauth2-bearer "$old_token"
-# A node asks for a majority only about a key whose secret it can derive.
-on 4 answers 503 /v1/me --oauth2-bearer "$before_reset"
-on 4 answers 401 /v1/me --oauth2-bearer "$ben"
-alive 3 kepler
-ok 'the stolen node cannot join, and cannot derive new keys'
+eventually on 3 by "$old_token" health_says unavailable
+on 3 answers 503 /v1/files/ben/b --request PUT --data text --oauth2-bearer "$old_token"
+on 3 answers '401|503' /v1/me --oauth2-bearer "$ben"
+alive 2 kepler
+has_no_new_secret kepler-data/n3 ./*.log
+crash 3
+ok 'the stolen node cannot join, and has no new secret'
+
+invite() { api POST invitations '{}' | jq --raw-output .invitation; }
+cabin join --user --name cabin --address 127.0.0.1 "$(invite)"
+eventually kepler put --durability all password kept
+identity=$(cksum cabin/.local/share/kepler/identity.key)
+cabin stop --user
+refuses 'add --without cabin' lock_out n3 --yes
+lock_out n3 --without cabin --yes
+learn_secrets
+has_no_new_secret cabin
+cabin join --user "$(invite)"
+[ "$(cksum cabin/.local/share/kepler/identity.key)" = "$identity" ]
+cabin cat kept | cmp - password
+ok 'a machine that was off comes back by an invitation'
+
+eventually cabin cluster lock-out n2 --dry-run
+cabin cluster lock-out n2 --yes
+learn_secrets
+has_no_new_secret kepler-data/n2
+crash 2
+cabin start --user
+grep -qx "CLUSTER_KEY=$new_key" cabin/.config/kepler/kepler.env
+ok "a user's node locks another out, and its settings get the new secrets"
+
+refuses 'add --lost' lock_out cabin --yes
+stolen_token=$api_token
+interrupt cabin answers 401 /v1/me --oauth2-bearer "$stolen_token"
+lock_out cabin --lost --yes
+saved kepler put password alone
+eventually alive 1 kepler
+has_no_new_secret cabin ./*.log
+cabin stop --user
+ok 'the survivor of two locks the other out'
