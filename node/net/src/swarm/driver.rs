@@ -237,7 +237,7 @@ impl Driver {
                 }
                 _ = maintenance.tick() => self.maintain(),
                 () = self.keys.revoked() => {
-                    info!("a cluster key was revoked: reconnecting to all peers");
+                    info!("a cluster key was replaced: reconnecting to all peers");
                     self.disconnect_all();
                 }
                 // In no order: neither keeps the other waiting.

@@ -137,7 +137,7 @@ impl Handle {
     }
 
     /// Uses these cluster keys for every connection made from now on: the first is proved, each is
-    /// accepted. Where one is accepted no more, all connections are made anew.
+    /// accepted. Where one is accepted or proved no more, all connections are made anew.
     pub fn set_cluster_keys(&self, keys: Vec<[u8; 32]>) {
         self.inner.keys.replace(keys);
     }

@@ -55,7 +55,8 @@ impl ClusterKeys {
     pub(super) fn replace(&self, keys: Vec<[u8; 32]>) {
         let keys = or_none(keys);
         let before = std::mem::replace(&mut *self.accepted.write(), keys.clone());
-        if before.iter().any(|key| !keys.contains(key)) {
+        // A peer that lacks the new first key would otherwise stay a live member over its old connections.
+        if before[0] != keys[0] || before.iter().any(|key| !keys.contains(key)) {
             self.revoked.notify_one();
         }
     }
@@ -69,7 +70,7 @@ impl ClusterKeys {
         if Arc::ptr_eq(&self.now(), keys) { Ok(()) } else { Err(ProofError::WrongKey) }
     }
 
-    /// Waits until a key is accepted no more: connections may stand that were made with it.
+    /// Waits until a key is accepted or proved no more: connections may stand that were made with it.
     pub(super) async fn revoked(&self) {
         self.revoked.notified().await;
     }
