@@ -73,9 +73,13 @@ async fn carry_out(
         Some(token.with_context(|| format!("{} lacks the new API token", node.data_dir.display()))?);
     node.run_step(&mut request, LockOutStep::Send).await?;
     output.note("removing the stolen machine");
-    let removal = node.run_step(&mut request, LockOutStep::Remove).await?;
+    let mut removal = node.run_step(&mut request, LockOutStep::Remove).await?;
     output.note("ending the old cluster key");
     node.run_step(&mut request, LockOutStep::Retire).await?;
+    if removal.not_removed.is_some() {
+        // Until now, the old key could keep the stolen machine alive.
+        removal = node.run_step(&mut request, LockOutStep::Remove).await?;
+    }
     output.note("resetting all keys");
     let client = Client::new(&node.login)?;
     let preview = client.call(endpoint::PreviewKeyReset).send().await?;

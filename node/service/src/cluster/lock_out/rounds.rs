@@ -81,7 +81,7 @@ impl LockOutRounds {
             Round::Send => {}
             Round::Retire => {
                 self.past.sync_with_majority().boxed().await?;
-                self.master.reseal().boxed().await?;
+                self.master.reseal_here().boxed().await?;
                 ensure!(!self.master.needs_earlier_key().await?, "the master secret still needs the old key");
             }
             Round::Finish => {

@@ -90,10 +90,20 @@ impl Secrets {
         Ok(matches!(open_masters(&sealed.value, &self.known.cluster_keys()), Some((_, false))))
     }
 
+    /// Encrypts the master secret with the first cluster key, if that is this node's job.
     pub(crate) async fn reseal(&self) -> Result<(), WriteError> {
+        self.reseal_as(self.records.looks_after::<SealedSecret>(&Singleton)).await
+    }
+
+    /// The same in place of the node whose job it is, since that may be a stolen one.
+    pub(crate) async fn reseal_here(&self) -> Result<(), WriteError> {
+        self.reseal_as(true).await
+    }
+
+    async fn reseal_as(&self, is_in_charge: bool) -> Result<(), WriteError> {
         let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else { return Ok(()) };
         if let Some((masters, false)) = open_masters(&sealed.value, &self.known.cluster_keys())
-            && self.records.looks_after::<SealedSecret>(&Singleton)
+            && is_in_charge
             && self.swap_masters(sealed.value, &masters).await?
         {
             info!("re-encrypted the master secret with the first CLUSTER_KEY");
