@@ -159,6 +159,15 @@ interrupt n3 old_admins_are_refused
 eventually lock_out n3 --dry-run
 beside_n1 script --quiet --return --command "$(guide 1)" lock-out.log <<<y
 saved kepler ls
+eventually on 3 by "$old_token" health_says unavailable
+on 3 answers 503 /v1/files/ben/b --request PUT --data text --oauth2-bearer "$old_token"
+on 3 answers '401|503' /v1/me --oauth2-bearer "$(new_token "{$reader}")"
+eventually alive 2 kepler
+has_no_new_secret kepler-data/n3 ./*.log
+# A login from before would fail over to it.
+crash 3
+ok 'the stolen node cannot join, and has no new secret'
+
 crash 2
 start 2
 NODE_ID=n2 CLUSTER_KEY=$old_key kepler-node --print-config | grep '^CLUSTER_KEY=.*lock-out'
@@ -188,14 +197,6 @@ echo text >docs/later
 eventually kepler cat ben/later
 kill "$sync"
 ok 'people sign in again, and have their files'
-
-eventually on 3 by "$old_token" health_says unavailable
-on 3 answers 503 /v1/files/ben/b --request PUT --data text --oauth2-bearer "$old_token"
-on 3 answers '401|503' /v1/me --oauth2-bearer "$ben"
-alive 2 kepler
-has_no_new_secret kepler-data/n3 ./*.log
-crash 3
-ok 'the stolen node cannot join, and has no new secret'
 
 invite() { api POST invitations '{}' | jq --raw-output .invitation; }
 cabin join --user --name cabin --address 127.0.0.1 "$(invite)"
