@@ -92,17 +92,22 @@ async fn carry_out(
 
 fn effects(flags: &LockOut, preview: &LockOutProgress) -> String {
     let mut lines = vec![
-        format!("Locked out and removed: {}.", list(&flags.nodes)),
+        format!("This will lock out and remove {}.", list(&flags.nodes)),
         format!(
-            "Given a new cluster key and API token: {}. Check that all are yours.",
+            "The new cluster key and API token will go to {}. Check that none of them is stolen.",
             list(&preview.staying)
         ),
     ];
     if !flags.without.is_empty() {
-        lines.push(format!("Left out until invited again: {}.", list(&flags.without)));
+        lines.push(format!("A new invitation will be needed for {}.", list(&flags.without)));
     }
-    lines.push("All keys, devices, links, invitations, second factors and admin passwords end.".to_owned());
-    lines.push("Backups are paused. Files, users and shared folders stay.".to_owned());
+    if flags.lost {
+        lines.push("Whatever only the stolen machines hold will be lost.".to_owned());
+    }
+    lines.push(
+        "All keys, devices, links, invitations, second factors and admin passwords will end.".to_owned(),
+    );
+    lines.push("Backups will be paused. Files, users and shared folders stay.".to_owned());
     lines.join("\n")
 }
 
