@@ -25,7 +25,8 @@ use crate::{AdminError, OperatorError, WriteError, random};
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
 /// How long a step is retried. Members reconnect between the rounds, and need time to find a stolen machine dead.
-const RETRY_FOR: Duration = Duration::from_secs(60);
+/// With a last attempt of [`ANSWER_WITHIN`], it must end within the minute that the command waits for a response.
+const RETRY_FOR: Duration = Duration::from_secs(35);
 
 const RETRY_EVERY: Duration = Duration::from_millis(250);
 
