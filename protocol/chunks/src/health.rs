@@ -22,6 +22,7 @@ mod disks;
 mod filling;
 mod fitness;
 mod hosts;
+mod keys;
 mod lost_majority;
 mod margin;
 mod network;
@@ -47,6 +48,7 @@ use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
+pub use self::keys::KeyRisk;
 use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
@@ -74,7 +76,7 @@ pub struct Facts<'a> {
     /// `Ok` if this node serves requests, else what it waits for.
     pub standing: Result<(), &'a str>,
     /// A threat to the access keys, if there is one.
-    pub keys_at_risk: Option<&'a str>,
+    pub keys_at_risk: Option<KeyRisk>,
     /// The records that the asked node cannot decode.
     pub undecodable: &'a [Undecodable],
     /// Whether the cluster keeps history.
@@ -125,9 +127,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         queue_oldest_secs: nodes.iter().filter_map(|n| n.queue_oldest_secs).max(),
         ..Health::default()
     };
-    if let Some(why) = facts.keys_at_risk {
-        findings.push(HealthProblem::new(ProblemKind::KEYS_AT_RISK, Degraded, why));
-    }
+    findings.extend(facts.keys_at_risk.map(KeyRisk::problem));
     findings.extend(facts.undecodable.iter().map(undecodable));
     let mut host_findings = Vec::new();
     for (status, finding) in hosts::judge(&nodes, owners) {

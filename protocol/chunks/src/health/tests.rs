@@ -471,12 +471,12 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
         states: &states,
         successors: &NOBODY,
         standing: Ok(()),
-        keys_at_risk: Some("they are sealed"),
+        keys_at_risk: Some(KeyRisk::EarlierClusterKey),
         undecodable: &[],
         conditions: &NodeConditions::new(),
         keeps_history: false,
     };
-    assert!(judge(facts, vec![]).reasons.contains(&"they are sealed".to_owned()));
+    assert!(judge(facts, vec![]).reasons.iter().any(|reason| reason.contains("an earlier CLUSTER_KEY")));
 }
 
 /// The health of a cluster whose members all answer, with the hosts that `host` describes.

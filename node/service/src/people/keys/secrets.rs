@@ -5,6 +5,7 @@ mod login_certificates;
 use std::sync::Arc;
 
 use kepler_base::config::ClusterKey;
+use kepler_chunks::health::KeyRisk;
 use kepler_records::keys::MasterSecrets;
 use kepler_store::Store;
 use kepler_types::key_records::SealedSecret;
@@ -15,15 +16,6 @@ use super::crypto::{self, Secret, open_masters, seal_masters};
 use super::known::KnownKeys;
 use crate::storage::{Names, Procedures, Records};
 use crate::{AdminError, ReadError, WriteError, random};
-
-/// What health says while the master secret is not encrypted with the first cluster key.
-const SEALED_BEFORE: &str = "the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY: keep that key \
- configured until this message disappears, or all access keys stop working";
-const SEALED_BY_OTHERS: &str = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have: \
- it accepts only the API token";
-
-const UNFINISHED_RESET: &str = "a reset of the keys has not finished, so some old credentials may still work: unless it is \
- running, repeat `kepler key reset` with the API token";
 
 /// The master secret, and the secrets that it encrypts.
 pub struct Secrets {
@@ -36,12 +28,12 @@ pub struct Secrets {
 
 impl Secrets {
     /// A warning for health, if all keys could stop working or a reset was interrupted.
-    pub(crate) async fn at_risk(&self) -> Option<&'static str> {
+    pub(crate) async fn at_risk(&self) -> Option<KeyRisk> {
         let sealed = self.records.get_local::<SealedSecret>(&Singleton).await.ok()??;
         match open_masters(&sealed.value, &self.known.cluster_keys()) {
-            Some((masters, true)) => masters.is_resetting.then_some(UNFINISHED_RESET),
-            Some((_, false)) => Some(SEALED_BEFORE),
-            None => Some(SEALED_BY_OTHERS),
+            Some((masters, true)) => masters.is_resetting.then_some(KeyRisk::UnfinishedReset),
+            Some((_, false)) => Some(KeyRisk::EarlierClusterKey),
+            None => Some(KeyRisk::Undecryptable),
         }
     }
 
@@ -177,9 +169,10 @@ impl Secrets {
     }
 
     fn opened(&self, sealed: &SealedSecret) -> Result<MasterSecrets, ReadError> {
-        let why = "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have";
         let opened = open_masters(sealed, &self.known.cluster_keys());
-        opened.map(|(masters, _)| masters).ok_or_else(|| ReadError::NotReady(why.to_owned()))
+        opened
+            .map(|(masters, _)| masters)
+            .ok_or_else(|| ReadError::NotReady(KeyRisk::Undecryptable.problem().reason()))
     }
 
     fn sealed(&self, masters: &MasterSecrets) -> Result<SealedSecret, WriteError> {

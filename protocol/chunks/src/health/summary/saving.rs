@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
 use super::{SummaryFacts, ailments};
-use crate::health::{ALL_NAMES, hosts, names_without_majority};
+use crate::health::{ALL_NAMES, hosts, keys, names_without_majority};
 use crate::quorum;
 
 /// A mount shows less room than this as none.
@@ -78,6 +78,8 @@ fn verdict(
         (Stopped, "Saving does not work.")
     } else if with_any_room.count() < needed {
         (Stopped, "Saving does not work, because there is no room.")
+    } else if health.problems.iter().any(keys::prevents_sign_in) {
+        (Limited, "Nobody can sign in, because the cluster key was overwritten. Saving needs the API token.")
     } else if with_room.len() < needed {
         (Limited, "Only very small files can be saved, because there is almost no room.")
     } else if needs_full_database {

@@ -422,3 +422,14 @@ fn a_slower_machine_is_named_only_once_it_falls_behind() {
     assert!(behind.files.text.contains("n2 is 12 minutes behind with new files."), "{behind:?}");
     assert!(!summary(&[2], 720).files.text.contains("behind"));
 }
+
+#[test]
+fn saving_is_limited_only_by_a_master_secret_that_cannot_be_decrypted() {
+    let saving_with = |risk: KeyRisk| {
+        let mut health = health(3, &[], |_, _| ());
+        health.add_problems([risk.problem()]);
+        report(&roster(3, 3), health, 1 << 30).summary.saving.state
+    };
+    assert_eq!(saving_with(KeyRisk::Undecryptable), SavingState::Limited);
+    assert_eq!(saving_with(KeyRisk::EarlierClusterKey), SavingState::Works);
+}
