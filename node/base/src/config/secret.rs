@@ -33,6 +33,12 @@ impl ClusterKey {
         &self.0
     }
 
+    /// 32 bits of a hash of the key, for members to compare theirs.
+    pub fn fingerprint(&self) -> u32 {
+        let [a, b, c, d, ..] = sha256(&[b"kepler-key-fingerprint-v1:".as_slice(), &self.0].concat());
+        u32::from_be_bytes([a, b, c, d])
+    }
+
     /// The key of a loopback cluster that has only this API token: a process that does not know the token cannot join.
     /// Stored access keys are sealed with it, so the formula must never change.
     pub(super) fn derived_from(token: &str) -> Self {

@@ -93,6 +93,7 @@ impl KeyLayers {
             names: names.clone(),
             records: records.clone(),
             procedures: procedures.clone(),
+            responder: storage.responder.clone(),
             known: known.clone(),
         });
         let key_records = Arc::new(KeyRecords {

@@ -1,5 +1,6 @@
 //! Answers members' questions about this node. It reads only local state.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use kepler_api::wire::{
 };
 use kepler_api::{HostStatus, MissingDecoder};
 use kepler_base::clock::wall_clock;
-use kepler_base::config::ApiTokens;
+use kepler_base::config::{ApiTokens, ClusterKey};
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
@@ -53,6 +54,7 @@ pub struct Responder {
     change_log: ChangeLog,
     expiry_clock: Arc<ClockWatch>,
     hashing: Semaphore,
+    key_fingerprints: Mutex<BTreeSet<u32>>,
     token_fingerprints: Mutex<Vec<u32>>,
     tasks: Tasks,
     /// The alerts whose receivers keep failing for this node.
@@ -82,6 +84,7 @@ impl Responder {
             change_log,
             expiry_clock,
             hashing,
+            key_fingerprints: Mutex::default(),
             token_fingerprints: Mutex::default(),
             tasks,
             failing_alerts: Mutex::default(),
@@ -91,6 +94,15 @@ impl Responder {
     /// Sets the API tokens whose fingerprints this node reports, so that health can compare them between members.
     pub fn set_api_tokens(&self, tokens: &ApiTokens) {
         *self.token_fingerprints.lock() = tokens.fingerprints();
+    }
+
+    /// The same for the cluster keys, which a reset compares.
+    pub(crate) fn set_cluster_keys(&self, keys: &[ClusterKey]) {
+        *self.key_fingerprints.lock() = keys.iter().map(ClusterKey::fingerprint).collect();
+    }
+
+    pub(crate) fn key_fingerprints(&self) -> BTreeSet<u32> {
+        self.key_fingerprints.lock().clone()
     }
 
     /// Answers a question; `None` if this node cannot.
@@ -160,6 +172,7 @@ impl Responder {
         let NodeReport { mut health, mut condition } = self.replicator.health().await?;
         condition.write_failure = self.store.chunks().write_failure().await;
         condition.has_new_cluster_setting = kepler_base::installation::has_new_cluster_setting();
+        condition.cluster_keys = Some(self.key_fingerprints());
         condition.settings_source = Some(kepler_base::installation::settings_source());
         match self.expiry_clock.jump_ms().await {
             Ok(jump) => condition.clock_jump_ms = jump,

@@ -55,6 +55,9 @@ pub struct NodeCondition {
     /// Why it cannot tell whether its database was restored.
     #[n(12)]
     pub restore_check_failure: Option<String>,
+    /// The fingerprints of its cluster keys; `None` before release 0.6.0.
+    #[n(13)]
+    pub cluster_keys: Option<BTreeSet<u32>>,
     /// The asking node takes this from gossip, because an unfit member may not answer.
     #[cbor(skip)]
     pub fitness: Fitness,
@@ -154,6 +157,7 @@ mod tests {
                 ..NodeCondition::default()
             },
             NodeCondition { restore_check_failure: Some("a".to_owned()), ..NodeCondition::default() },
+            NodeCondition { cluster_keys: Some([1].into()), ..NodeCondition::default() },
         ];
         let kind = |condition: &NodeCondition| format!("{condition:?}");
         let write = |condition: &NodeCondition| minicbor::to_vec(condition).unwrap();

@@ -14,7 +14,7 @@ use tracing::info;
 
 use super::crypto::{self, Secret, open_masters, seal_masters};
 use super::known::KnownKeys;
-use crate::storage::{Names, Procedures, Records};
+use crate::storage::{Names, Procedures, Records, Responder};
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// The master secret, and the secrets that it encrypts.
@@ -23,6 +23,7 @@ pub struct Secrets {
     pub(super) names: Arc<Names>,
     pub(super) records: Records,
     pub(super) procedures: Arc<Procedures>,
+    pub(super) responder: Arc<Responder>,
     pub(super) known: Arc<KnownKeys>,
 }
 
@@ -181,6 +182,7 @@ impl Secrets {
 
     /// Sets the cluster keys. The first encrypts the master secret, and any may decrypt it.
     pub fn set_cluster_keys(&self, keys: Vec<ClusterKey>) {
+        self.responder.set_cluster_keys(&keys);
         self.known.set_cluster_keys(keys);
     }
 }
