@@ -414,6 +414,13 @@ impl Cluster {
         self.handles.reaches_majority()
     }
 
+    /// The report of each member of the roster.
+    pub(crate) fn reports(&self) -> BoxFuture<'_, Vec<NodeReport>> {
+        let roster = self.handles.roster_status.borrow().roster().cloned();
+        let members = roster.iter().flat_map(|roster| roster.members.keys()).copied().collect();
+        Box::pin(async move { self.members.health(members, &self.view()).await })
+    }
+
     /// Waits briefly for members that have just begun to compare inventories: with few chunks they finish by then.
     pub(crate) async fn health(&self) -> api::Health {
         let begun = Instant::now();

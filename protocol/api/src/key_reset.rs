@@ -12,8 +12,11 @@ use crate::{AlertInfo, BackupInfo, LoginCertificate, UserInfo};
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct KeyResetPreview {
-    /// The number of resets so far.
+    /// The number of resets so far. It jumps when the master secret starts anew.
     pub generation: u64,
+    /// No member can decrypt the master secret, so the secrets of backups, alerts and dynamic DNS stay unreadable.
+    #[serde(default)]
+    pub starts_anew: bool,
     /// How many access keys end.
     pub keys: u64,
     /// How many devices are signed out.

@@ -20,7 +20,7 @@ use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
 pub use self::login_secrets::LoginSecrets;
-pub use self::masters::MasterSecrets;
+pub use self::masters::{FormerSecret, MasterSecrets};
 pub use self::selection::LinkSelection;
 use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{delete_if_unchanged, get, update};

@@ -83,6 +83,11 @@ fn effects(preview: &KeyResetPreview) -> String {
         "Files, users and shared folders stay.".to_owned(),
         "After a theft, forget the machine and rotate the secrets first: see docs/guide/THEFT.md.".to_owned(),
     ];
+    if preview.starts_anew {
+        let text = "The cluster key was overwritten, so backups, alerts and dynamic DNS must be set up again. If you have the \
+                    old key, put it back instead, as CLUSTER_KEY=NEW,OLD.";
+        lines.push(text.to_owned());
+    }
     if !review.absent_members.is_empty() {
         let absent = list(&review.absent_members);
         lines.push(format!("Members that are down accept the old keys until they have caught up: {absent}."));

@@ -77,7 +77,7 @@ impl Alerts {
         let url = url.as_bytes();
         let others = self.list().await?;
         for other in &others {
-            if self.secrets.unseal(&other.sealed).await? == url {
+            if self.secrets.try_unseal(&other.sealed).await?.as_deref() == Some(url) {
                 return Err(AdminError::Conflict(format!(
                     "the alert {} has this {receiver} already",
                     other.info.id

@@ -130,6 +130,12 @@ impl Https {
             self.records.delete::<IssuedCertificate>(&Singleton).await?;
             return Ok(None);
         }
+        if let Some(issued) = self.records.get::<IssuedCertificate>(&Singleton).await?
+            && self.secrets.try_unseal(&issued.value.sealed).await?.is_none()
+        {
+            // It cannot be served, and would block the order of its successor.
+            self.records.delete::<IssuedCertificate>(&Singleton).await?;
+        }
         match self.renew().await {
             Ok(_) => Ok(None),
             Err(AdminError::Conflict(why)) => {

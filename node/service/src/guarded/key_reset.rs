@@ -6,9 +6,12 @@ use futures::FutureExt as _;
 use kepler_alerts::records::Alert;
 use kepler_api::{KeyResetOutcome, KeyResetPreview, KeyResetReview};
 use kepler_backup::schedule::Backup;
+use kepler_chunks::health;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
 use kepler_records::https::{IssuedCertificate, Renewal};
+use kepler_records::keys::FormerSecret;
 use kepler_types::access::{Key, KeyKind, Right};
+use kepler_types::key_records::SealedSecret;
 use kepler_types::level;
 use kepler_types::record::Singleton;
 use tracing::warn;
@@ -20,12 +23,21 @@ use crate::{AdminError, ReadError, Services, WriteError};
 /// How often a reset looks for keys that were created while it revoked the others.
 const MAX_ROUNDS: usize = 8;
 
+/// The master secret that a reset replaces.
+struct OldMaster {
+    generation: u64,
+    /// Its record, if no member can decrypt that.
+    undecryptable: Option<SealedSecret>,
+}
+
 impl GuardedServices {
     pub async fn preview_key_reset(&self) -> Result<KeyResetPreview, AdminError> {
         self.check_operator().await?;
         let services = &self.services;
         let mut preview = KeyResetPreview::default();
-        preview.generation = check_ready(services).boxed().await?;
+        let master = check_ready(services).boxed().await?;
+        preview.generation = master.generation;
+        preview.starts_anew = master.undecryptable.is_some();
         preview.invitations = services.invitations.count_open().await?;
         preview.review = review(services).boxed().await?;
         for stored in services.records.scan::<Key>().await?.records {
@@ -45,7 +57,8 @@ impl GuardedServices {
     /// Resets the keys, unless that was done since the preview of this generation. It goes on if the client hangs up.
     pub async fn reset_keys(&self, generation: u64) -> Result<KeyResetOutcome, AdminError> {
         self.check_operator().await?;
-        if check_ready(&self.services).boxed().await? != generation {
+        let master = check_ready(&self.services).boxed().await?;
+        if master.generation != generation {
             return Err(AdminError::Conflict("the keys were reset since this preview".to_owned()));
         }
         // This node has caught up only now, and may have missed the end of the caller's key.
@@ -57,15 +70,15 @@ impl GuardedServices {
         warn!(by = %self.caller.id, "resetting all keys");
         let services = self.services.clone();
         let task = tokio::spawn(async move {
-            let outcome = reset(&services, generation, own_key).boxed().await;
+            let outcome = reset(&services, master, own_key).boxed().await;
             outcome.inspect_err(|error| warn!(%error, "could not finish the reset of the keys"))
         });
         task.await.map_err(|panic| WriteError::Store(panic.into()))?
     }
 }
 
-/// Catches up with a majority, and returns the number of resets so far.
-async fn check_ready(services: &Services) -> Result<u64, AdminError> {
+/// Catches up with a majority, and fails unless the master secret may be replaced.
+async fn check_ready(services: &Services) -> Result<OldMaster, AdminError> {
     if services.invitations.has_several_secrets() {
         let why = "this node has more than one CLUSTER_KEY or API_TOKEN, and an old one would reveal the new keys: finish \
                    the rotation on all nodes first";
@@ -73,19 +86,40 @@ async fn check_ready(services: &Services) -> Result<u64, AdminError> {
     }
     services.names.check_caught_up()?;
     services.past.sync_with_majority().await?;
+    let undecryptable = services.keys.secrets.undecryptable().await?;
+    let generation = match &undecryptable {
+        Some(sealed) => {
+            check_no_member_decrypts(services).await?;
+            FormerSecret::generation(sealed)
+        }
+        None => services.keys.secrets.generation().await?,
+    };
     services.names.requires(level::KEY_RESET).await?;
-    Ok(services.keys.secrets.generation().await?)
+    Ok(OldMaster { generation, undecryptable })
+}
+
+async fn check_no_member_decrypts(services: &Services) -> Result<(), AdminError> {
+    let tried = services.responder.key_fingerprints();
+    let reports = services.cluster.reports().await;
+    match reports.iter().find_map(|member| health::why_keep_master_secret(&tried, member)) {
+        Some(why) => Err(AdminError::Conflict(why)),
+        None => Ok(()),
+    }
 }
 
 async fn reset(
     services: &Services,
-    generation: u64,
+    OldMaster { generation, undecryptable }: OldMaster,
     own_key: Option<Key>,
 ) -> Result<KeyResetOutcome, AdminError> {
     let Services { keys, backups, past, .. } = services;
     backups.pause_all().boxed().await?;
-    let in_use = sealed_secrets(&services.records).boxed().await?;
-    keys.secrets.begin_reset(generation, &in_use).boxed().await?;
+    if let Some(sealed) = undecryptable {
+        keys.secrets.start_anew(sealed).boxed().await?;
+    } else {
+        let in_use = sealed_secrets(&services.records).boxed().await?;
+        keys.secrets.begin_reset(generation, &in_use).boxed().await?;
+    }
     past.sync_with_majority().await?;
     keys.reset.outlast_caches().await;
 

@@ -1,7 +1,11 @@
 //! The problems of the master secret.
 
+use std::collections::BTreeSet;
+
 use kepler_api::HealthStatus::Degraded;
 use kepler_api::{HealthProblem, ProblemKind};
+
+use super::NodeReport;
 
 /// The subject of [`KeyRisk::Undecryptable`].
 const MASTER_SECRET: &str = "master-secret";
@@ -42,4 +46,36 @@ impl KeyRisk {
 
 pub(super) fn prevents_sign_in(problem: &HealthProblem) -> bool {
     problem.kind == ProblemKind::KEYS_AT_RISK && problem.subject == MASTER_SECRET
+}
+
+/// Why a reset must not give up a master secret that the cluster keys with the fingerprints `tried` do not decrypt.
+pub fn why_keep_master_secret(tried: &BTreeSet<u32>, member: &NodeReport) -> Option<String> {
+    let cause = match &member.condition.cluster_keys {
+        Some(keys) if keys.is_subset(tried) => return None,
+        Some(_) => "it has another CLUSTER_KEY. Add that key on all machines, as CLUSTER_KEY=NEW,OLD",
+        None if member.health.answered => "it runs an earlier release. Upgrade it",
+        None => {
+            "it does not answer. If it has the old key, set CLUSTER_KEY=NEW,OLD on all machines. Otherwise start it, or \
+             remove it with `kepler cluster forget`"
+        }
+    };
+    Some(format!("this node cannot decrypt the master secret, but {} may: {cause}", member.health.node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_master_secret_is_given_up_only_if_a_member_proves_that_it_has_no_other_key() {
+        let tried = BTreeSet::from([1]);
+        let mut member = NodeReport::silent("a".parse().unwrap());
+        assert!(why_keep_master_secret(&tried, &member).unwrap().contains("does not answer"));
+        member.health.answered = true;
+        assert!(why_keep_master_secret(&tried, &member).unwrap().contains("earlier release"));
+        member.condition.cluster_keys = Some([1, 2].into());
+        assert!(why_keep_master_secret(&tried, &member).unwrap().contains("another CLUSTER_KEY"));
+        member.condition.cluster_keys = Some([1].into());
+        assert_eq!(why_keep_master_secret(&tried, &member), None);
+    }
 }

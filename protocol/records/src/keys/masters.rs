@@ -2,6 +2,8 @@
 //!
 //! A reset encrypts no record anew, so no crash and no late write can leave a record without its key.
 
+use kepler_types::key_records::SealedSecret;
+use kepler_types::record::{Cbor, Record};
 use minicbor::{Decode, Encode};
 
 /// More than there can be backups, alerts and secrets of https, so that one is always unused.
@@ -10,7 +12,7 @@ const MAX_EARLIER: usize = 64;
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct MasterSecrets {
-    /// The number of resets so far.
+    /// Each reset increments it. It starts at zero, or at a [`FormerSecret::generation`].
     #[n(0)]
     pub generation: u64,
     #[n(1)]
@@ -26,6 +28,11 @@ pub struct MasterSecrets {
 impl MasterSecrets {
     pub const fn new(current: [u8; 32]) -> Self {
         Self { generation: 0, current, earlier: Vec::new(), is_resetting: false }
+    }
+
+    /// Begins a reset without the secrets of this generation, which cannot be decrypted.
+    pub fn started_anew(drawn: [u8; 32], generation: u64) -> Self {
+        Self { generation: generation + 1, is_resetting: true, ..Self::new(drawn) }
     }
 
     /// Until the first reset, this is the bare secret that every release reads.
@@ -52,6 +59,27 @@ impl MasterSecrets {
     }
 }
 
+/// A [`SealedSecret`] that a reset could not decrypt, under its [generation](Self::generation) at that time. If its cluster key
+/// returns, it decrypts stored secrets again. It never proves a key.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FormerSecret(#[cbor(n(0), with = "minicbor::bytes")] pub Vec<u8>);
+
+impl Record for FormerSecret {
+    const PREFIX: &'static str = "access/former-secrets/";
+    type Key = u64;
+}
+
+impl Cbor for FormerSecret {}
+
+impl FormerSecret {
+    /// Stands in for the generation inside `sealed`. It comes from the random nonce, so all members agree on it, and none has
+    /// cached keys under it. It is far above any count of resets, and exact as a number in JSON.
+    pub fn generation(sealed: &SealedSecret) -> u64 {
+        sealed.0.iter().take(6).fold(1, |number, byte| (number << 8) | u64::from(*byte))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,6 +95,13 @@ mod tests {
         assert_eq!(masters.earlier[..2], needed);
         assert_eq!(masters.earlier.len(), MAX_EARLIER);
         assert!(masters.to_bytes().len() + 100 < kepler_types::attributes::MAX_BYTES);
+    }
+
+    #[test]
+    fn a_former_secret_keeps_its_encoding_and_has_an_unused_generation() {
+        assert_eq!(hex::encode(minicbor::to_vec(FormerSecret(vec![7])).unwrap()), "a1004107");
+        assert_eq!(FormerSecret::generation(&SealedSecret(vec![0; 60])), 1 << 48);
+        assert_eq!(FormerSecret::generation(&SealedSecret(vec![255; 60])), (1 << 49) - 1);
     }
 
     #[test]

@@ -54,7 +54,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
         ],
     ),
     // One-time codes, and the secret that each cluster draws for itself.
-    (LeftOut, &["SignIn", "Entry", "SealedSecret"]),
+    (LeftOut, &["SignIn", "Entry", "SealedSecret", "FormerSecret"]),
     // What this cluster has done or seen.
     (LeftOut, &["State", "RestoredRepository", "Repairs", "Notice", "AnnouncedStatus", "LastUse"]),
 ];

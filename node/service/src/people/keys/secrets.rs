@@ -1,5 +1,6 @@
 //! Reads, creates and replaces the master secret, and encrypts stored secrets with it.
 
+mod former;
 mod login_certificates;
 
 use std::sync::Arc;
@@ -32,7 +33,13 @@ impl Secrets {
     pub(crate) async fn at_risk(&self) -> Option<KeyRisk> {
         let sealed = self.records.get_local::<SealedSecret>(&Singleton).await.ok()??;
         match open_masters(&sealed.value, &self.known.cluster_keys()) {
-            Some((masters, true)) => masters.is_resetting.then_some(KeyRisk::UnfinishedReset),
+            Some((masters, true)) => {
+                let recovered = Box::pin(self.recovered()).await.unwrap_or_default();
+                if recovered.iter().any(|secret| secret.needs_earlier_key) {
+                    return Some(KeyRisk::EarlierClusterKey);
+                }
+                masters.is_resetting.then_some(KeyRisk::UnfinishedReset)
+            }
             Some((_, false)) => Some(KeyRisk::EarlierClusterKey),
             None => Some(KeyRisk::Undecryptable),
         }
@@ -44,14 +51,22 @@ impl Secrets {
     }
 
     pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
-        let opened = self.masters().await?.and_then(|masters| {
+        self.try_unseal(sealed).await?.ok_or_else(|| {
+            ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
+        })
+    }
+
+    /// `None` if the secret was lost with an overwritten cluster key.
+    pub(crate) async fn try_unseal(&self, sealed: &[u8]) -> Result<Option<Vec<u8>>, ReadError> {
+        let open = |masters: &MasterSecrets| {
             std::iter::once(&masters.current)
                 .chain(&masters.earlier)
                 .find_map(|key| crypto::open(key, sealed))
-        });
-        opened.ok_or_else(|| {
-            ReadError::NotReady("the master secret does not decrypt a stored secret".to_owned())
-        })
+        };
+        if let Some(plain) = self.masters().await?.and_then(|masters| open(&masters)) {
+            return Ok(Some(plain));
+        }
+        Ok(Box::pin(self.recovered()).await?.iter().find_map(|secret| open(&secret.masters)))
     }
 
     /// The secret from which those of keys are derived; `None` before the first key is created.
@@ -101,10 +116,10 @@ impl Secrets {
         {
             info!("re-encrypted the master secret with the first CLUSTER_KEY");
         }
-        Ok(())
+        self.reseal_recovered().await
     }
 
-    /// The number of resets in this node's catalog. If it has changed, what this node holds in memory ends.
+    /// The generation in this node's catalog, which is zero until a reset. A change ends what this node has cached.
     pub(crate) async fn generation(&self) -> Result<u64, ReadError> {
         match self.records.get_local::<SealedSecret>(&Singleton).await? {
             Some(sealed) => Ok(self.adopt(&sealed.value)?.generation),
@@ -136,7 +151,7 @@ impl Secrets {
                 return Ok(());
             }
         }
-        Err(AdminError::Conflict("the master secret was changed meanwhile".to_owned()))
+        Err(changed_meanwhile())
     }
 
     /// Stores `masters` unless the record differs from `before`, and returns whether it did.
@@ -185,4 +200,8 @@ impl Secrets {
         self.responder.set_cluster_keys(&keys);
         self.known.set_cluster_keys(keys);
     }
+}
+
+fn changed_meanwhile() -> AdminError {
+    AdminError::Conflict("the master secret was changed meanwhile".to_owned())
 }
