@@ -10,6 +10,7 @@
 //! | `summary` | the facts behind the owner's summary |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
+//! | `forgotten` | the secrets that forgotten machines know |
 //! | `address` | the address that people are given at home |
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
@@ -17,6 +18,7 @@ pub(crate) mod address;
 pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
 mod failed_reads;
+mod forgotten;
 pub(crate) mod health_watch;
 pub(crate) mod https;
 pub(crate) mod invitations;
@@ -60,6 +62,7 @@ use self::address::ClusterAddress;
 use self::alerts::Alerts;
 use self::dynamic_dns::DynamicDns;
 use self::failed_reads::FailedReads;
+use self::forgotten::ForgottenMachines;
 use self::https::Https;
 use self::invitations::Invitations;
 use self::lock_out::{LockOutCoordinator, LockOutRounds};
@@ -158,6 +161,7 @@ pub struct Cluster {
     secrets: Arc<Secrets>,
     records: Records,
     syncs: Arc<Syncs>,
+    pub(crate) forgotten: ForgottenMachines,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     /// `MDNS`.
@@ -189,6 +193,7 @@ impl Cluster {
             secrets: people.keys.secrets.clone(),
             records,
             syncs: people.syncs.clone(),
+            forgotten: ForgottenMachines::new(storage, people.keys.secrets.clone()),
             forget_after: storage.config.forget_after,
             mdns: storage.config.mdns,
             heard: Mutex::default(),
@@ -556,7 +561,8 @@ impl Cluster {
         &self,
         nodes: BTreeSet<NodeId>,
     ) -> Result<api::Accepted, OperatorError> {
-        self.catalog.operate(Operator::CancelForget(nodes)).await.map_err(not_followed)?;
+        self.catalog.operate(Operator::CancelForget(nodes.clone())).await.map_err(not_followed)?;
+        self.forgotten.cancel(&nodes);
         Ok(self.accepted())
     }
 
@@ -623,6 +629,7 @@ impl Cluster {
         let certificate = failed.or_default(Box::pin(https::warning(&self.records)).await);
         let dns = failed.or_default(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
         let syncs = failed.or_default(Box::pin(self.syncs.problems()).await);
+        let lock_outs = failed.or_default(Box::pin(self.forgotten.problems()).await);
         let alerts = Box::pin(self.records.scan::<Alert>()).await;
         let alerts = failed.or_default(alerts.map(|scan| Some(scan.records.len())));
         // Last, so that it has the records that these reads came across.
@@ -647,6 +654,7 @@ impl Cluster {
         };
         let mut health = api::Health { alerts, backups, ..health::judge(facts, nodes) };
         health.add_problems(failed.problem(self.handles.me));
+        health.add_problems(lock_outs);
         health.add_problems(backup_problems);
         if backups == Some(0) {
             health.add_problems(roster.and_then(health::without_backup));

@@ -260,6 +260,8 @@ kinds! {
     NEW_CLUSTER_SET = "new-cluster-set";
     /// All access keys could stop working.
     KEYS_AT_RISK = "keys-at-risk";
+    /// The keys were reset while a forgotten machine knew the cluster key or the API token.
+    LOCK_OUT_UNFINISHED = "lock-out-unfinished";
 
     /// A background task keeps failing, or is overdue.
     TASK = "task";

@@ -1,5 +1,6 @@
 //! Spends sign-in codes, binds share links to their files, and finds the user behind a key.
 
+mod forgotten;
 mod login_secrets;
 mod masters;
 mod selection;
@@ -19,6 +20,7 @@ use kepler_types::record::{self, Cbor, Record, StoredRecord};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
+pub use self::forgotten::ForgottenMachine;
 pub use self::login_secrets::LoginSecrets;
 pub use self::masters::{FormerSecret, MasterSecrets};
 pub use self::selection::LinkSelection;

@@ -4,7 +4,7 @@
 
 use futures::FutureExt as _;
 use kepler_alerts::records::Alert;
-use kepler_api::{KeyResetOutcome, KeyResetPreview, KeyResetReview};
+use kepler_api::{HealthProblem, KeyResetOutcome, KeyResetPreview, KeyResetReview};
 use kepler_backup::schedule::Backup;
 use kepler_chunks::health;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
@@ -112,7 +112,8 @@ async fn reset(
     OldMaster { generation, undecryptable }: OldMaster,
     own_key: Option<Key>,
 ) -> Result<KeyResetOutcome, AdminError> {
-    let Services { keys, backups, past, .. } = services;
+    let Services { keys, backups, cluster, past, .. } = services;
+    let members = cluster.reports().await;
     backups.pause_all().boxed().await?;
     if let Some(sealed) = undecryptable {
         keys.secrets.start_anew(sealed).boxed().await?;
@@ -121,6 +122,7 @@ async fn reset(
         keys.secrets.begin_reset(generation, &in_use).boxed().await?;
     }
     past.sync_with_majority().await?;
+    cluster.forgotten.note_reset(members).boxed().await?;
     keys.reset.outlast_caches().await;
 
     end_all_keys(services).boxed().await?;
@@ -131,6 +133,7 @@ async fn reset(
     backups.pause_all().boxed().await?;
     let warning = services.https.replace_keys().boxed().await?;
     let review = review(services).boxed().await?;
+    let lock_outs = cluster.forgotten.problems().boxed().await?;
 
     let token = match own_key {
         Some(old) => Some(keys.reset.create_successor(old).boxed().await?),
@@ -142,6 +145,7 @@ async fn reset(
     let mut outcome = KeyResetOutcome::new(certificate, review);
     outcome.token = token;
     outcome.warnings.extend(warning);
+    outcome.warnings.extend(lock_outs.iter().map(HealthProblem::reason));
     Ok(outcome)
 }
 

@@ -49,7 +49,9 @@ impl OperatorServices<'_> {
 
     /// Removes members that will not return from the roster. With `lost` it does so without a majority.
     pub async fn forget(&self, nodes: BTreeSet<NodeId>, lost: bool) -> Result<api::Accepted, OperatorError> {
-        self.services.cluster.forget(nodes, lost).await
+        let accepted = self.services.cluster.forget(nodes.clone(), lost).await?;
+        Box::pin(self.services.cluster.forgotten.note(nodes)).await;
+        Ok(accepted)
     }
 
     /// Cancels removals that wait on this node.

@@ -49,6 +49,9 @@ pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
     tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| {
         s.keys.secrets.reseal().boxed()
     });
+    tidy("forgotten", "records which secrets forgotten machines know", |s| {
+        s.cluster.forgotten.store_pending().boxed()
+    });
     tidy("sync-reports", "records the state of two-way syncs", |s| s.syncs.store_reports().boxed());
     tidy("quotas", "applies quotas set through other nodes", |s| s.quotas.refresh().err_into().boxed());
 

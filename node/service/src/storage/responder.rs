@@ -105,6 +105,10 @@ impl Responder {
         self.key_fingerprints.lock().clone()
     }
 
+    pub(crate) fn token_fingerprints(&self) -> Vec<u32> {
+        self.token_fingerprints.lock().clone()
+    }
+
     /// Answers a question; `None` if this node cannot.
     pub fn answer(&self, question: Question) -> BoxFuture<'_, Option<Answer>> {
         Box::pin(self.answer_unboxed(question))
@@ -259,7 +263,7 @@ impl Responder {
             open_files_limit: machine::open_files_limit(),
             kernel: machine::kernel(),
             missing_decoders,
-            tokens: self.token_fingerprints.lock().clone(),
+            tokens: self.token_fingerprints(),
             ..HostStatus::default()
         }
     }
