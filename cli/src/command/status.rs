@@ -9,6 +9,7 @@ use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, is_terminal, size};
 use serde::Serialize;
 
+pub use self::screen::remedy_lines;
 use super::caller::reads_everything;
 use super::cluster::{USAGE_HIDDEN, member_table};
 use super::health::{explain_silence, fetch_summary, spoken};

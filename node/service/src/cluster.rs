@@ -7,7 +7,7 @@
 //! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
 //! | `room` | the free space, and whether the other members can hold the data of one that goes |
 //! | `operations` | locate, verify, scrub, repair and disks |
-//! | `summary` | the facts behind the owner's summary |
+//! | `summary`, `after_reset` | the facts behind the owner's summary |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
 //! | `forgotten` | the secrets that forgotten machines know |
@@ -15,6 +15,7 @@
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
 pub(crate) mod address;
+pub(crate) mod after_reset;
 pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
 mod failed_reads;

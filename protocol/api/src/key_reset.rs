@@ -6,7 +6,7 @@ use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{AlertInfo, BackupInfo, LoginCertificate, UserInfo};
+use crate::{AlertInfo, BackupInfo, LoginCertificate, Remedy, UserInfo};
 
 /// `GET /v1/key-reset`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -96,11 +96,14 @@ pub struct KeyResetOutcome {
     pub review: KeyResetReview,
     /// What could not be replaced.
     pub warnings: Vec<String>,
+    /// What is left to do. The summary lists each until it is done.
+    #[serde(default)]
+    pub remedies: Vec<Remedy>,
 }
 
 impl KeyResetOutcome {
-    /// An outcome without a key or warnings.
+    /// An outcome without a key, warnings or remedies.
     pub const fn new(certificate: LoginCertificate, review: KeyResetReview) -> Self {
-        Self { token: None, certificate, review, warnings: Vec::new() }
+        Self { token: None, certificate, review, warnings: Vec::new(), remedies: Vec::new() }
     }
 }

@@ -53,7 +53,7 @@ use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
 pub use self::self_doubt::SelfDoubt;
-pub use self::summary::{SummaryFacts, summarize};
+pub use self::summary::{ResetLeftovers, SummaryFacts, summarize};
 use crate::room::ClusterRoom;
 
 /// The maximum number of members that a message lists.

@@ -10,6 +10,7 @@ use kepler_terminal::output::{Output, count, list, table};
 use serde_json::json;
 
 use crate::command::caller::rights;
+use crate::command::status::remedy_lines;
 
 pub async fn run(client: &Client, output: &Output, yes: bool, dry_run: bool) -> Result<()> {
     let preview = client.call(PreviewKeyReset).send().await?;
@@ -81,7 +82,7 @@ fn effects(preview: &KeyResetPreview) -> String {
             count(review.backups.len() as u64, "backup"),
         ),
         "Files, users and shared folders stay.".to_owned(),
-        "After a theft, forget the machine and rotate the secrets first: see docs/guide/THEFT.md.".to_owned(),
+        "For all steps after a theft, see docs/guide/THEFT.md.".to_owned(),
     ];
     if preview.starts_anew {
         let text = "The cluster key was overwritten, so backups, alerts and dynamic DNS must be set up again. If you have the \
@@ -125,19 +126,8 @@ fn report(outcome: &KeyResetOutcome, is_saved: bool) -> String {
     let review = &outcome.review;
     let mut lines = vec![
         format!("\nAll keys were reset. {}\n", lists(review)),
-        "If a machine or its time is unknown to you, rotate the secrets and reset again.".to_owned(),
+        "If a machine or its time is unknown to you, lock it out.".to_owned(),
     ];
-    if !review.admins.is_empty() {
-        let admins: Vec<&str> = review.admins.iter().map(|name| name.as_str()).collect();
-        lines.push(format!(
-            "These admins need `kepler user link NAME` for a new password: {}.",
-            admins.join(", ")
-        ));
-    }
-    if !review.backups.is_empty() {
-        lines
-            .push("The backups are paused. Replace each by a new repository with a new password.".to_owned());
-    }
     if is_saved {
         lines.push(
             "Your saved login keeps working. Run `kepler login` again on all other computers.".to_owned(),
@@ -145,5 +135,6 @@ fn report(outcome: &KeyResetOutcome, is_saved: bool) -> String {
     } else if let Some(token) = &outcome.token {
         lines.push(format!("Your new key is shown only once: {token}"));
     }
+    lines.extend(remedy_lines(&outcome.remedies));
     lines.join("\n")
 }

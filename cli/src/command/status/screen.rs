@@ -1,6 +1,8 @@
 //! `kepler status` for a person: the summary, the machines, and what to do next.
 
-use kepler_protocol::api::{Cluster, MachinePresence, MachineState, Quota, SummaryReport, SummaryTone};
+use kepler_protocol::api::{
+    Cluster, MachinePresence, MachineState, Quota, Remedy, SummaryReport, SummaryTone,
+};
 use kepler_terminal::output::{limit, literal, size, size_beside, table, word};
 
 /// `quotas` are those of a caller that does not see the room of the cluster.
@@ -27,15 +29,7 @@ pub fn text(report: &SummaryReport, cluster: &Cluster, quotas: &[Quota]) -> Stri
     let rows = summary.machines.iter().map(|machine| row(machine, cluster));
     lines.push(format!("\n{}", table(["MACHINE", "STORES", "STATE"], rows)));
 
-    if !summary.remedies.is_empty() {
-        lines.push("\nWhat to do:".to_owned());
-    }
-    for remedy in &summary.remedies {
-        lines.push(match &remedy.command {
-            Some(command) => format!("  {}: `{command}`", remedy.text.trim_end_matches('.')),
-            None => format!("  {}", remedy.text),
-        });
-    }
+    lines.extend(remedy_lines(&summary.remedies));
     let is_unexplained = |machine: &MachinePresence| machine.state == MachineState::Unreachable;
     if !summary.other_problems.is_empty() || summary.machines.iter().any(is_unexplained) {
         lines.push("\n`kepler health` has the details, and `kepler doctor` looks for the cause.".to_owned());
@@ -43,6 +37,21 @@ pub fn text(report: &SummaryReport, cluster: &Cluster, quotas: &[Quota]) -> Stri
         lines.push("\n`kepler health` has the details.".to_owned());
     }
     lines.join("\n")
+}
+
+/// A heading and a line for each remedy, or nothing.
+pub fn remedy_lines(remedies: &[Remedy]) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !remedies.is_empty() {
+        lines.push("\nWhat to do:".to_owned());
+    }
+    for remedy in remedies {
+        lines.push(match &remedy.command {
+            Some(command) => format!("  {}: `{command}`", remedy.text.trim_end_matches('.')),
+            None => format!("  {}", remedy.text),
+        });
+    }
+    lines
 }
 
 fn row(machine: &MachinePresence, cluster: &Cluster) -> [String; 3] {

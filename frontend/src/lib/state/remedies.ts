@@ -31,6 +31,10 @@ export function buttonFor(remedy: Remedy): RemedyButton | null {
 		'check-backup': { label: 'Show the backups', href: OWNER_PAGES.backups },
 		'check-alert': { label: 'Show the alerts', href: '/settings' },
 		'check-https': { label: 'Show https', href: OWNER_PAGES.https },
+		'link-admin': { label: 'Show the people', href: '/people' },
+		'replace-backup': { label: 'Show the backups', href: OWNER_PAGES.backups },
+		'replace-alert': { label: 'Show the alerts', href: '/settings' },
+		'replace-dynamic-dns': { label: 'Show https', href: OWNER_PAGES.https },
 		'check-tasks': { label: 'Show the tasks', href: OWNER_PAGES.tasks }
 	};
 	return buttons[remedy.action] ?? null;

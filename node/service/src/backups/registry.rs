@@ -322,6 +322,12 @@ pub async fn last_runs(records: &Records) -> Result<(Option<UnixMillis>, Vec<Str
     Ok((newest, failed.map(|(name, ..)| name).collect()))
 }
 
+/// The names of the backups that a reset of the keys has paused.
+pub async fn paused(records: &Records) -> Result<Vec<String>, ReadError> {
+    let all = local(records).await?;
+    Ok(all.into_iter().filter(|(.., state)| state.is_paused).map(|(name, ..)| name).collect())
+}
+
 /// The backups in this node's catalog, with their present settings.
 pub(super) async fn local(records: &Records) -> Result<Vec<(String, Backup, State)>, ReadError> {
     let mut all = Vec::new();

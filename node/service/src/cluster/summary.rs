@@ -6,7 +6,8 @@ use kepler_base::clock::wall_clock;
 use kepler_chunks::health;
 use kepler_chunks::health::SummaryFacts;
 
-use super::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE};
+use super::failed_reads::FailedReads;
+use super::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE, after_reset};
 use crate::backups;
 
 impl Cluster {
@@ -33,6 +34,13 @@ impl Cluster {
                     }
                 }
             }
+            let mut leftovers = None;
+            if health.backups.is_some() {
+                let mut failed = FailedReads::default();
+                leftovers =
+                    failed.or_default(Box::pin(after_reset::leftovers(&self.records, &self.secrets)).await);
+                health.add_problems(failed.problem(self.handles.me));
+            }
             // Gossip ends only with this node.
             let clean_stops = self.handles.gossip.clean_stops().await.unwrap_or_default();
             let last_heard = self.last_heard().await;
@@ -55,6 +63,7 @@ impl Cluster {
                 room_advice: room_advice.as_ref(),
                 last_backup,
                 failed_backups: &failed_backups,
+                after_reset: leftovers.as_ref(),
             };
             let mut report = health::summarize(facts, health);
             for machine in &mut report.summary.machines {

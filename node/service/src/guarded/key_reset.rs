@@ -17,6 +17,7 @@ use kepler_types::record::Singleton;
 use tracing::warn;
 
 use super::GuardedServices;
+use crate::cluster::after_reset;
 use crate::storage::Records;
 use crate::{AdminError, ReadError, Services, WriteError};
 
@@ -134,6 +135,7 @@ async fn reset(
     let warning = services.https.replace_keys().boxed().await?;
     let review = review(services).boxed().await?;
     let lock_outs = cluster.forgotten.problems().boxed().await?;
+    let leftovers = after_reset::leftovers(&services.records, &keys.secrets).boxed().await?;
 
     let token = match own_key {
         Some(old) => Some(keys.reset.create_successor(old).boxed().await?),
@@ -144,6 +146,7 @@ async fn reset(
     keys.secrets.finish_reset(generation + 1).boxed().await?;
     let mut outcome = KeyResetOutcome::new(certificate, review);
     outcome.token = token;
+    outcome.remedies = leftovers.unwrap_or_default().remedies();
     outcome.warnings.extend(warning);
     outcome.warnings.extend(lock_outs.iter().map(HealthProblem::reason));
     Ok(outcome)

@@ -6,11 +6,13 @@
 //! | `saving` | Can we work? |
 //! | `room` | How much room is left? |
 //! | `remedies` | What should I do? |
+//! | `after_reset` | What is left to do after a reset of the keys? |
 //! | `machines` | which machines are away, for all of these |
 //! | `ailments` | the words for a machine that runs, but is slow or unfit |
 //!
 //! The summary says "safe" and "saving works" only where the members' reports show it. In doubt it says less.
 
+mod after_reset;
 mod ailments;
 mod files;
 mod machines;
@@ -29,6 +31,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::View;
 
+pub use self::after_reset::ResetLeftovers;
 use self::machines::Machines;
 use super::roughly;
 
@@ -62,6 +65,8 @@ pub struct SummaryFacts<'a> {
     pub last_backup: Option<UnixMillis>,
     /// The backups whose last run failed. Health reports one only when it is late.
     pub failed_backups: &'a [String],
+    /// `None` if the keys were never reset.
+    pub after_reset: Option<&'a ResetLeftovers>,
 }
 
 impl SummaryFacts<'_> {

@@ -290,6 +290,7 @@ impl Run<Node> {
             room_advice: None,
             last_backup: None,
             failed_backups: &[],
+            after_reset: None,
         };
         health::summarize(facts, health)
     }

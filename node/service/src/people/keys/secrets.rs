@@ -69,6 +69,11 @@ impl Secrets {
         Ok(Box::pin(self.recovered()).await?.iter().find_map(|secret| open(&secret.masters)))
     }
 
+    /// Whether a secret was stored before the latest reset.
+    pub(crate) async fn predates_reset(&self, sealed: &[u8]) -> Result<bool, ReadError> {
+        Ok(self.master_secret().await?.is_some_and(|master| crypto::open(&master.0, sealed).is_none()))
+    }
+
     /// The secret from which those of keys are derived; `None` before the first key is created.
     pub(super) async fn master_secret(&self) -> Result<Option<Secret>, ReadError> {
         Ok(self.masters().await?.map(|masters| Secret(masters.current)))

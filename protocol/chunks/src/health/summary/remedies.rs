@@ -22,6 +22,13 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
     remedies.extend(facts.failed_backups.iter().map(|name| check_backup(name)));
     remedies
         .extend(health.problems.iter().filter(|problem| problem.needs_attention()).filter_map(for_problem));
+    if let Some(leftovers) = facts.after_reset {
+        // A paused backup counts as late, but a thief knows its password.
+        for name in &leftovers.paused_backups {
+            remedies.retain(|remedy| remedy.action != "run-backup" || remedy.subject.as_ref() != Some(name));
+        }
+        remedies.extend(leftovers.remedies());
+    }
     if machines.away.is_empty() {
         remedies.extend(facts.roster.and_then(for_shape));
     }

@@ -67,6 +67,7 @@ impl Home {
             room_advice: None,
             last_backup: None,
             failed_backups: &[],
+            after_reset: None,
         };
         summarize(facts, health)
     }

@@ -51,6 +51,7 @@ fn report_with(
         room_advice: None,
         last_backup: Some(FIVE_MINUTES_AGO),
         failed_backups: &failed_backups,
+        after_reset: None,
     };
     change(&mut facts);
     summarize(facts, health)
