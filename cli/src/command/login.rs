@@ -8,7 +8,7 @@ use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{
     CheckLiveness, CreateSecondFactorSession, CreateSession, GetLogin, GetMe, GetStatus,
-    IssueLoginCertificate,
+    IssueLoginCertificate, ListSecondFactors,
 };
 use kepler_protocol::api::{CODE_REQUIRED, LoginCertificate, NewSession, Problem, SecondFactorSession};
 use kepler_protocol::typed;
@@ -54,6 +54,7 @@ pub async fn login(
     } else if expected.is_some() {
         return Err(downgrade_refusal(login.url, "the list mixes http and https"));
     }
+    let is_by_password = user.is_some();
     let key = match (user, token) {
         (Some(user), _) => sign_in(&login, user).await?,
         (None, Some(token)) => token,
@@ -89,6 +90,8 @@ pub async fn login(
     })?;
     if has_temporary_key {
         output.note("one of the two machines is off, so this login can only read, for at most 12 hours: log in again when both run");
+    } else if is_by_password && has_lost_second_factor(&client).await {
+        output.note("your second factor was removed when the keys were reset: turn it on again in the web UI, under Account");
     }
     if kept.is_some_and(|kept| kept.token != login.token) {
         output.note("a sync or mount that is running may keep the earlier login until you restart it");
@@ -100,6 +103,11 @@ pub async fn login(
             .note("KEPLER_URL is set to another address, so commands go there without this login: unset it");
     }
     Ok(())
+}
+
+/// An earlier release cannot answer, which is no reason to fail a login.
+async fn has_lost_second_factor(client: &Client) -> bool {
+    client.call(ListSecondFactors).send().await.is_ok_and(|factors| factors.removed_by_reset)
 }
 
 /// Pins the cluster's certificate, or says why the login stays plain. That happens before a secret is asked for.

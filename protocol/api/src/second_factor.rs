@@ -123,11 +123,14 @@ impl SecondFactorInfo {
 pub struct SecondFactors {
     /// By user. A user without a second factor is absent.
     pub factors: Vec<SecondFactorInfo>,
+    /// Whether a reset of the keys removed the caller's own second factor, and they have not set up another since.
+    #[serde(default)]
+    pub removed_by_reset: bool,
 }
 
 impl SecondFactors {
     /// The second factors that a caller may see.
     pub const fn new(factors: Vec<SecondFactorInfo>) -> Self {
-        Self { factors }
+        Self { factors, removed_by_reset: false }
     }
 }

@@ -42,6 +42,17 @@ impl Record for SecondFactorRecord {
 
 impl Cbor for SecondFactorRecord {}
 
+/// Says that a reset of the keys removed the second factor of the user with this id, who has not set up another since.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FactorRemoval;
+
+impl Record for FactorRemoval {
+    const PREFIX: &'static str = "access/removed-factors/";
+    type Key = KeyId;
+}
+
+kepler_types::record::marker_encoding!(FactorRemoval);
+
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct SecondFactor {

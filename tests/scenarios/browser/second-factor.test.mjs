@@ -35,6 +35,10 @@ async function turnOn(page, check = async () => {}) {
 
 async function signOutAndEnterPassword(page) {
 	await press(page, 'Sign out');
+	await enterPassword(page);
+}
+
+async function enterPassword(page) {
 	await page.getByLabel('Name').fill('Zoë');
 	await page.getByLabel('Password').fill(PASSWORD);
 	await press(page, 'Sign in');
@@ -45,7 +49,7 @@ async function enterRecoveryCode(page, code) {
 	await page.getByLabel('Recovery code').fill(code);
 }
 
-test('a second factor is turned on, asked for at each sign-in, turned off, and removed by an admin', async () => {
+test('a second factor is turned on, asked for at each sign-in, turned off, and removed by an admin or a reset', async () => {
 	const page = await open(browser, 'about:blank', { allow: [ALLOW.token] });
 	const homeFolder = page.getByRole('button', { name: 'Upload files', exact: true });
 	await acceptWelcome(page, await createUser(node, { name: 'Zoë' }), PASSWORD);
@@ -100,5 +104,15 @@ test('a second factor is turned on, asked for at each sign-in, turned off, and r
 	await signOutAndEnterPassword(page);
 	await homeFolder.waitFor();
 	await close(admin);
+
+	await openTab(page, 'Account');
+	await turnOn(page);
+	await press(page, 'I have saved them');
+	await press(page, 'Sign out');
+	assert.equal((await node.fetch('/v1/key-reset', { method: 'POST', body: JSON.stringify({ generation: 0 }) })).status, 200);
+	await enterPassword(page);
+	await page.getByText('Your second factor was removed').waitFor();
+	await press(page, 'Set it up');
+	await page.getByRole('button', { name: 'Turn on…' }).waitFor();
 	await close(page);
 });

@@ -7,6 +7,9 @@ import type { NewSecondFactor, RecoveryCodes, SecondFactorInfo, SecondFactorProo
 /** An admin gets those of all users, and a member only their own. */
 export const list = async (signal?: AbortSignal): Promise<SecondFactorInfo[]> => (await json<SecondFactors>('/v1/second-factors', { signal })).factors;
 
+/** Whether a reset of the keys removed the caller's own, and they have not set up another since. */
+export const wasRemovedByReset = async (): Promise<boolean> => !!(await json<SecondFactors>('/v1/second-factors')).removed_by_reset;
+
 /** Nothing is stored until {@link enable}. */
 export const createSeed = (signal?: AbortSignal): Promise<SecondFactorSeed> => json('/v1/second-factor/seed', { method: 'POST', signal });
 

@@ -1,6 +1,8 @@
 /** What the forms that take a second factor's code share. */
-import { ApiError, type NewSession } from '$lib/api';
+import { goto } from '$app/navigation';
+import { api, ApiError, type NewSession } from '$lib/api';
 import { session } from './session.svelte';
+import { toasts } from './toasts.svelte';
 
 /** By kind of problem, for a `Submission`. */
 export const CODE_MESSAGES = {
@@ -12,6 +14,12 @@ export const CODE_MESSAGES = {
 	'second-factor-on': 'The second factor is already on. For new recovery codes, turn it off and on again.'
 };
 
+/** A read-only sign-in could not set up a new factor. */
+async function warnOfRemovedFactor(): Promise<void> {
+	if ((await api.access.isTemporary()) || !(await api.secondFactors.wasRemovedByReset())) return;
+	toasts.show('Your second factor was removed when all keys were reset.', 'bad', { label: 'Set it up', run: () => void goto('/account') });
+}
+
 /** A sign-in by password, which asks for a code once the node requires one. */
 export class PasswordSignIn {
 	needsCode = $state(false);
@@ -21,6 +29,8 @@ export class PasswordSignIn {
 	async submit(credentials: Omit<NewSession, 'device'>): Promise<boolean> {
 		try {
 			await session.signInAs(credentials, this.otp);
+			// If this fails, the next sign-in asks again.
+			if (!this.otp) warnOfRemovedFactor().catch(() => {});
 			return true;
 		} catch (error) {
 			if (!(error instanceof ApiError && error.kind === 'code-required')) throw error;

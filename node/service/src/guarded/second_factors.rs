@@ -11,7 +11,8 @@ impl GuardedServices {
     /// The second factors of all users for an admin, and that of its own user for another device.
     pub async fn second_factors(&self) -> Result<api::SecondFactors, AdminError> {
         let keys = &self.services.keys;
-        let users = match self.device_owner().await? {
+        let owner = self.device_owner().await?;
+        let users = match owner.clone() {
             Some(owner) if !self.caller.may_all(Right::Admin, "") => vec![(owner.name, owner.id)],
             _ => {
                 self.check_operator().await?;
@@ -22,7 +23,11 @@ impl GuardedServices {
         for (name, id) in users {
             factors.extend(keys.second_factors.second_factor_info(name, &id).boxed().await?);
         }
-        Ok(api::SecondFactors::new(factors))
+        let mut answer = api::SecondFactors::new(factors);
+        if let Some(owner) = owner {
+            answer.removed_by_reset = keys.second_factors.was_removed_by_reset(&owner.id).boxed().await?;
+        }
+        Ok(answer)
     }
 
     /// Generates a seed for the caller's authenticator app.

@@ -57,7 +57,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (LeftOut, &["SignIn", "Entry", "SealedSecret", "FormerSecret"]),
     // What this cluster has done or seen.
     (LeftOut, &["State", "RestoredRepository", "Repairs", "Notice", "AnnouncedStatus", "LastUse"]),
-    (LeftOut, &["ForgottenMachine"]),
+    (LeftOut, &["ForgottenMachine", "FactorRemoval"]),
 ];
 
 /// The advice for what a restore does not bring back.

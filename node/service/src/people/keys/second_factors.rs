@@ -8,8 +8,8 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_records::second_factor::{
-    CodeAttempt, CodeEvidence, CodeRefusal, RECOVERY_CODES, RecoveryHash, SecondFactor, SecondFactorRecord,
-    Seed, password_mark, recovery_code, spend_code,
+    CodeAttempt, CodeEvidence, CodeRefusal, FactorRemoval, RECOVERY_CODES, RecoveryHash, SecondFactor,
+    SecondFactorRecord, Seed, password_mark, recovery_code, spend_code,
 };
 use kepler_types::access::{KeyId, User, UserName};
 use kepler_types::key_records::SecondFactorUse;
@@ -70,6 +70,10 @@ impl SecondFactors {
             .map(|factor| api::SecondFactorInfo::new(name, factor.created_at, factor.recovery_hashes.len())))
     }
 
+    pub(crate) async fn was_removed_by_reset(&self, user: &KeyId) -> Result<bool, ReadError> {
+        Ok(self.records.get_acknowledged::<FactorRemoval>(user).await?.is_some())
+    }
+
     pub(crate) async fn draw_seed(&self, name: &UserName) -> Result<api::SecondFactorSeed, WriteError> {
         self.names.requires(level::SECOND_FACTOR).await?;
         Ok(Seed(random::bytes()?).for_app(name))
@@ -94,6 +98,7 @@ impl SecondFactors {
             codes.push(recovery_code(random::bytes()?));
         }
         self.create_factor_record(&user, SecondFactorRecord(None)).await?;
+        Box::pin(self.records.delete::<FactorRemoval>(&user.id)).await?;
         let factor = SecondFactor::new(self.secrets.seal(&seed.0).await?, &codes, step, now);
         let enable = move |stored: Option<SecondFactorRecord>| {
             let current = stored?.0.unwrap_or_else(|| factor.clone());
@@ -134,22 +139,18 @@ impl SecondFactors {
         Ok(())
     }
 
-    /// Removes every second factor, and returns the users who had one. It can be repeated, and decrypts nothing.
-    pub(crate) async fn remove_all_second_factors(&self) -> Result<Vec<UserName>, WriteError> {
+    /// Removes every second factor, and notes which users had one. It can be repeated, and decrypts nothing.
+    pub(crate) async fn remove_all_second_factors(&self) -> Result<(), WriteError> {
         if self.names.catch_up().await? != Consistency::Majority {
             return Err(self.names.no_quorum().into());
         }
-        let users = self.users.users().await?;
-        let mut names = Vec::new();
         for stored in self.records.scan::<SecondFactorRecord>().await?.records {
-            if stored.value.0.is_some()
-                && let Some(user) = users.iter().find(|user| user.id == stored.key)
-            {
-                names.push(user.name.clone());
+            if stored.value.0.is_some() {
+                self.records.put(&stored.key, &FactorRemoval, Durability::Quorum).await?;
             }
             self.clear_second_factor(stored.key).await?;
         }
-        Ok(names)
+        Ok(())
     }
 
     /// Stores a user's record unless they have one, and shuts out the releases that would ignore it.
