@@ -95,12 +95,15 @@ impl Secrets {
         })
     }
 
-    /// Whether the master secret in this node's catalog is encrypted with one of its cluster keys other than the first.
+    /// Whether a master secret in this node's catalog is encrypted with one of its cluster keys other than the first.
     pub(crate) async fn needs_earlier_key(&self) -> Result<bool, ReadError> {
         let Some(sealed) = self.records.get_local::<SealedSecret>(&Singleton).await? else {
             return Ok(false);
         };
-        Ok(matches!(open_masters(&sealed.value, &self.known.cluster_keys()), Some((_, false))))
+        if let Some((_, false)) = open_masters(&sealed.value, &self.known.cluster_keys()) {
+            return Ok(true);
+        }
+        Ok(Box::pin(self.recovered()).await?.iter().any(|secret| secret.needs_earlier_key))
     }
 
     /// Encrypts the master secret with the first cluster key, if that is this node's job.
@@ -121,7 +124,7 @@ impl Secrets {
         {
             info!("re-encrypted the master secret with the first CLUSTER_KEY");
         }
-        self.reseal_recovered().await
+        self.reseal_recovered(is_in_charge).await
     }
 
     /// The generation in this node's catalog, which is zero until a reset. A change ends what this node has cached.

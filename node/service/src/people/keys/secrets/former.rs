@@ -42,9 +42,9 @@ impl Secrets {
     }
 
     /// Encrypts them with the first cluster key, so that the key which has returned can be removed again.
-    pub(super) async fn reseal_recovered(&self) -> Result<(), WriteError> {
+    pub(super) async fn reseal_recovered(&self, is_in_charge: bool) -> Result<(), WriteError> {
         for secret in self.recovered().await? {
-            if secret.needs_earlier_key && self.records.looks_after::<FormerSecret>(&secret.key) {
+            if secret.needs_earlier_key && is_in_charge {
                 self.store_former(secret.key, self.sealed(&secret.masters)?).await?;
             }
         }
