@@ -113,7 +113,7 @@ impl LockOutCoordinator {
         known.extend(self.handles.view.borrow().members().map(|member| member.id));
         match request.stolen.difference(&known).next() {
             Some(node) if !request.forgotten => Err(conflict(format!(
-                "{node} is not in `kepler cluster members`: check the name, or add --forgotten if it was removed"
+                "{node} is not in `kepler cluster members`: check the name, since every machine there gets the new secrets"
             ))),
             _ => Ok(()),
         }
