@@ -17,9 +17,7 @@ restart_with() {
   CLUSTER_KEY=$1 start 1
 }
 
-# As in the guide, only the repository's own folder is allowed.
 cheap_repository usb/kepler
-configure 1 "BACKUP_DIRS=$work/usb/kepler"
 cluster 2
 old_key=$CLUSTER_KEY
 new_key=$(kepler key generate)
@@ -69,7 +67,6 @@ kepler backup snapshots usb
 refuses '"status":401' by "$anna" api GET me
 ok 'the old key brings back the stored secrets, and no access key'
 
-kepler backup add usb2 "n1:$work/usb/kepler/new" >/dev/null
 kepler backup remove usb
 kepler alert remove "$alert"
 kepler user link anna

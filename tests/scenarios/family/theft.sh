@@ -173,7 +173,7 @@ start 2
 NODE_ID=n2 CLUSTER_KEY=$old_key kepler-node --print-config | grep '^CLUSTER_KEY=.*lock-out'
 eventually caught_up 1
 refuses paused kepler backup run usb
-cheap_repository usb/kepler/new
+cheap_repository usb/kepler-new
 saved bash -ec "$(guide 2 | sed '/ add /s/$/ --password-file password/')" >/dev/null
 kepler backup run usb2 --wait
 nothing_works
