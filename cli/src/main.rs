@@ -36,6 +36,7 @@ async fn run() -> ExitCode {
     if !matches!(args.command, args::Command::Mount(_)) {
         kepler_local::platform::memory::reuse_large_buffers();
     }
+    kepler_ciphers::set_default_provider();
     let output = output::Output::new(args.json);
     match command::run(args, &output).await {
         Ok(()) => ExitCode::SUCCESS,

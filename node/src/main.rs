@@ -51,6 +51,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     telemetry::init_logging(config.logs.format, &config.logs.filter, config.logs.journal.as_deref())?;
     config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     kepler_media::Sandbox::default().probe();
+    kepler_ciphers::set_default_provider();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let stop = CancellationToken::new();

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
+use kepler_ciphers::AesSupport;
 use kepler_protocol::api::LoginCertificate;
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use rustls::{CertificateError, CipherSuite, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 /// The settings of a client that asks for this certificate, and accepts no other.
 pub fn config(certificate: &LoginCertificate) -> ClientConfig {
-    let mut provider = aws_lc_rs::default_provider();
-    // As between the nodes. It takes less CPU time than AES-256, and is as strong as the certificate's key.
-    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    let provider = AesSupport::detect().provider();
     let verifier = PinVerifier {
         public_key: certificate.public_key.clone(),
         algorithms: provider.signature_verification_algorithms,

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use kepler_ciphers::AesSupport;
 use rustls::client::verify_server_name;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject as _;
@@ -34,12 +35,7 @@ impl Certificate {
     }
 
     fn served_by(resolver: Arc<dyn ResolvesServerCert>, pair: Arc<CertifiedKey>, protocol: &[u8]) -> Self {
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let versions = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let server = versions.expect("the provider knows both versions").with_no_client_auth();
-        let mut server = server.with_cert_resolver(resolver);
-        server.alpn_protocols = vec![protocol.to_vec()];
-        Self { pair, server: Arc::new(server) }
+        Self { pair, server: Arc::new(server_config(resolver, protocol, AesSupport::detect())) }
     }
 
     /// The Ed25519 raw public key (RFC 7250) of a secret. It has no name and no dates, so a client has to pin it.
@@ -108,9 +104,51 @@ impl fmt::Debug for Certificate {
     }
 }
 
+fn server_config(resolver: Arc<dyn ResolvesServerCert>, protocol: &[u8], aes: AesSupport) -> ServerConfig {
+    let versions =
+        ServerConfig::builder_with_provider(Arc::new(aes.provider())).with_safe_default_protocol_versions();
+    let server = versions.expect("the provider knows both versions").with_no_client_auth();
+    let mut server = server.with_cert_resolver(resolver);
+    server.alpn_protocols = vec![protocol.to_vec()];
+    server.ignore_client_order = aes.overrules_dialer();
+    server
+}
+
 #[cfg(test)]
 mod tests {
+    use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection};
+
     use super::*;
+
+    #[test]
+    fn chacha_is_chosen_if_either_end_lacks_aes_instructions() {
+        let made = rcgen::generate_simple_self_signed(["nas".to_owned()]).unwrap();
+        let pem = made.cert.pem() + &made.key_pair.serialize_pem();
+        let pair = Certificate::from_pem(pem.as_bytes(), Certificate::HTTP).unwrap().pair;
+        let both = [AesSupport::Absent, AesSupport::Present];
+        for ends in both.into_iter().flat_map(|client| both.map(|server| [client, server])) {
+            for version in rustls::ALL_VERSIONS {
+                let builder = ClientConfig::builder_with_provider(Arc::new(ends[0].provider()));
+                let builder = builder.with_protocol_versions(&[version]).unwrap();
+                let client = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+                let mut client = ClientConnection::new(Arc::new(client), "nas".try_into().unwrap()).unwrap();
+                let mut hello = Vec::new();
+                client.write_tls(&mut hello).unwrap();
+
+                let resolver = Arc::new(SingleCertAndKey::from(pair.clone()));
+                let server = server_config(resolver, Certificate::HTTP, ends[1]);
+                let mut server = ServerConnection::new(Arc::new(server)).unwrap();
+                server.read_tls(&mut hello.as_slice()).unwrap();
+                server.process_new_packets().unwrap();
+                let suite = format!("{:?}", server.negotiated_cipher_suite().unwrap());
+                assert_eq!(
+                    suite.contains("CHACHA20"),
+                    ends.contains(&AesSupport::Absent),
+                    "{ends:?}: {suite}"
+                );
+            }
+        }
+    }
 
     /// Saved logins depend on it. The numbers are those of the first test in RFC 8032.
     #[test]

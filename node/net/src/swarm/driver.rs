@@ -12,6 +12,7 @@ use futures::StreamExt;
 use futures::future::Either;
 use kepler_base::config::UseRelay;
 use kepler_base::interfaces;
+use kepler_ciphers::AesSupport;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::View;
 use libp2p::connection_limits::{self, ConnectionLimits};
@@ -26,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::addresses::{direct_ip, multiaddr, transfer_addr};
-use super::ciphers::AesSupport;
 use super::connection::Members;
 use super::handle::Handle;
 use super::join::{JoinCall, JoinListener};

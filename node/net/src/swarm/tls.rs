@@ -24,12 +24,13 @@ use futures_rustls::rustls::{
     self, ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme,
 };
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use kepler_ciphers::AesSupport;
 use kepler_types::invitation::message::PROTOCOL as JOIN;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::tls::certificate;
 
-use super::ciphers::AesSupport;
+use super::ciphers;
 use super::join::JoinListener;
 use super::limits::Counters;
 use super::mux::MAX_FRAME_BYTES;
@@ -76,7 +77,7 @@ impl Tls {
         counters: Arc<Counters>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let mut provider = aws_lc_rs::default_provider();
-        provider.cipher_suites = aes.suites();
+        provider.cipher_suites = ciphers::suites(aes);
         let provider = Arc::new(provider);
 
         let (certificate, key) = certificate::generate(identity)?;
