@@ -1,4 +1,6 @@
 //! Multicast DNS on the one interface that has the node's private address. Nothing here browses, so an idle node is silent.
+//!
+//! A name has only an IPv4 address. Questions over IPv6 are answered too, since Android waits 2 s for those before it tries IPv4.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -75,6 +77,10 @@ impl Responder {
         let daemon = ServiceDaemon::new().context("listen on UDP port 5353")?;
         daemon.disable_interface(IfKind::All)?;
         daemon.enable_interface(IfKind::Addr(home.ip.into()))?;
+        let interfaces = if_addrs::get_if_addrs().context("list the network interfaces")?;
+        if let Some(index) = interfaces.iter().find(|own| own.ip() == home.ip).and_then(|own| own.index) {
+            daemon.enable_interface(IfKind::IndexV6(index))?;
+        }
         let responder = Self { events: daemon.monitor()?, daemon, home, state: ClaimState::Probing };
         let instance = name.trim_end_matches(".local");
         let mut service =
