@@ -104,7 +104,27 @@ pub fn is_private(url: &str) -> bool {
 
 /// Whether an address has a cluster's local name, which moves between the machines of a home.
 pub fn has_local_name(url: &str) -> bool {
-    reqwest::Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_local_name))
+    reqwest::Url::parse(url).is_ok_and(|url| url.host_str().and_then(local_name).is_some())
+}
+
+/// A host without its final dot, if it is a cluster's local name.
+pub(crate) fn local_name(host: &str) -> Option<&str> {
+    Some(host.strip_suffix('.').unwrap_or(host)).filter(|name| is_local_name(name))
+}
+
+/// One cleaned URL as a cluster prints it, if its host may be a local name in another spelling, or lacks `.local` or the port.
+pub(crate) fn with_full_local_name(url: &str) -> Option<String> {
+    let rest = url.strip_prefix("http://").filter(|rest| !rest.contains(','))?;
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let (host, port) = match authority.split_once(':') {
+        Some((host, port)) => (host, port.parse().ok()?),
+        None => (authority, DEFAULT_PORT),
+    };
+    let mut host = host.to_ascii_lowercase();
+    if !host.contains('.') {
+        host.push_str(".local");
+    }
+    Some(format!("http://{}:{port}{path}", local_name(&host)?)).filter(|full| full != url)
 }
 
 #[cfg(test)]
@@ -145,6 +165,20 @@ mod tests {
         ] {
             assert_eq!(clean(typed), meant);
         }
+    }
+
+    #[test]
+    fn the_local_name_is_recognised_as_people_type_it() {
+        let full = "http://kepler-3f9a.local:3000";
+        for typed in ["kepler-3f9a", "Kepler-3F9A:3000", "kepler-3f9a.local.", "http://KEPLER-3F9A.local/"] {
+            assert_eq!(with_full_local_name(&clean(typed)).as_deref(), Some(full), "{typed}");
+        }
+        let page = with_full_local_name("http://kepler-3f9a:80/files/a:b");
+        assert_eq!(page.as_deref(), Some("http://kepler-3f9a.local:80/files/a:b"));
+        for other in [full, "kepler-nas1", "kepler-3f9a.lan", "https://kepler-3f9a", "kepler-3f9a/a,b:1"] {
+            assert_eq!(with_full_local_name(&clean(other)), None, "{other}");
+        }
+        assert!(has_local_name("http://Kepler-3F9A.local.:3000"));
     }
 
     #[test]

@@ -9,6 +9,7 @@
 //! | [`members`] | clients of the cluster's other members |
 //! | [`watchdog`], [`fitness`] | leaving a node that has stopped responding; finding one that works better |
 //! | [`roaming`], [`local_name`] | following a pinned cluster to other addresses |
+//! | [`spelling`] | the local name as people type it |
 //! | [`tls`], [`pin`] | which certificates are trusted |
 
 mod answers;
@@ -26,6 +27,7 @@ mod past;
 mod pin;
 mod roaming;
 mod sending;
+mod spelling;
 mod tls;
 mod watchdog;
 
@@ -116,13 +118,10 @@ impl Client {
             return Err(Failure::Usage(why.to_owned()).into());
         }
         let trust = tls::Trust::new(&nodes, login)?;
-        let has_local_name = login.url.split(',').any(address::has_local_name);
         let builder = || {
-            let mut builder = trust.builder();
-            if has_local_name {
-                builder = builder.dns_resolver(LocalNameResolver);
-            }
-            builder
+            trust
+                .builder()
+                .dns_resolver(LocalNameResolver)
                 .https_only(nodes.is_pinned && !nodes.starts_at_own_node)
                 .connect_timeout(Duration::from_secs(5))
                 .pool_idle_timeout(IDLE)
@@ -158,7 +157,10 @@ impl Client {
 
     /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
     /// prefix of a reverse proxy, so it is dropped only if the API does not answer below it.
-    pub async fn locate(given: LoginOptions, kept: Option<Login>) -> Result<Self> {
+    pub async fn locate(mut given: LoginOptions, kept: Option<Login>) -> Result<Self> {
+        if let Some(url) = &mut given.url {
+            *url = Self::complete_local_name(url, kept.as_ref()).await;
+        }
         let client = Self::choose(given.clone(), kept.clone())?;
         match given.url.as_deref().and_then(address::without_pages) {
             Some(root) if client.call(GetMe).send().await.is_err() => {

@@ -38,7 +38,10 @@ pub async fn login(
     let kept = Login::load(&path).ok().flatten();
     let token = given.token.clone();
     let has_scheme = address.as_ref().is_none_or(|address| address.contains("://"));
-    let url = address.map(|address| address::clean(&address)).or(given.url);
+    let mut url = address.map(|address| address::clean(&address)).or(given.url);
+    if let Some(url) = &mut url {
+        *url = Client::complete_local_name(url, kept.as_ref()).await;
+    }
     let mut login = Login::choose(LoginOptions { url, token: None, ..given }, kept.clone());
     login.cluster = None;
     if !has_scheme && needs_https(&login).await? {

@@ -49,6 +49,19 @@ start_avahi() {
 # leads_to URL NUMBER
 leads_to() { [ "$(curl --silent --max-time 5 --output /dev/null --write-out '%{remote_ip}' "$1/healthz")" = "$network.$2" ]; }
 
+# answers_over_ipv6 NUMBER: asks as Android does, from an ordinary port.
+answers_over_ipv6() {
+  python3 - "$url" "$network.$1" <<'PYTHON'
+import socket, sys, urllib.parse
+labels = urllib.parse.urlsplit(sys.argv[1]).hostname.encode().split(b".")
+question = b"".join(bytes([len(label)]) + label for label in labels) + b"\0\0\1\0\1"
+phone = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+phone.settimeout(2)
+phone.sendto(b"\0\7\0\0\0\1\0\0\0\0\0\0" + question, ("ff02::fb", 5353, 0, socket.if_nametoindex("lan")))
+assert socket.inet_aton(sys.argv[2]) in phone.recv(9000)
+PYTHON
+}
+
 # is_holder NUMBER
 is_holder() { grep 'the local name' "home$1/.local/state/kepler/node.log" | tail -n 1 | grep claiming; }
 
@@ -108,6 +121,7 @@ for number in 2 3; do
 done
 lodger_url=$(at $lodger init --user --name home1 --json | jq --exit-status --raw-output .local_url)
 eventually is_settled
+eventually answers_over_ipv6 1
 ok "each of two clusters has a name of its own"
 
 ip netns exec home2 python3 "$root/tests/harness/servers/server.py" 2>server.log &
@@ -133,7 +147,16 @@ exec 3>faults
 fault=none eventually by_tab
 app_key=$(<app-key)
 # Without this path, the system resolves no local names.
-LD_LIBRARY_PATH='' kepler login "$url" --user anna <password
+stem=${url#http://}
+stem=${stem%%.*}
+LD_LIBRARY_PATH='' kepler login "${stem^^}" --user anna <password | tee logged-in
+grep -qF "logged in at $url " logged-in || fail "the name is not completed: $(cat logged-in)"
+for fault in 'udp dport 5353' 'udp sport 5353 udp dport != 5353'; do
+  nft "table ip laptop { chain in { type filter hook input priority 0; $fault drop; }; }"
+  LD_LIBRARY_PATH='' eventually kepler --url "$stem.local." --token "$token" ls
+  nft delete table ip laptop
+done
+ok "commands find the name by a direct answer, and behind a firewall that drops those"
 [[ $(kepler open) == "$url"*=KPATHOME* ]] || fail "a link to the local name signs in for more than the home"
 kepler login "http://$network.1:3000" --user anna <password
 for command in open 'user add ben' 'share anna/'; do
