@@ -139,8 +139,10 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         Ok(Some(_)) if dav::is_discovery(&head) => dav::discovery(),
         Ok(Some(caller)) => {
             Span::current().record("caller", field::display(&caller.id));
-            let services =
-                Arc::new(GuardedServices::new(Arc::clone(&shared.services), caller.clone(), granted));
+            let mut services = GuardedServices::new(Arc::clone(&shared.services), caller.clone(), granted);
+            if is_drive || is_from_mount(&head) {
+                services.mark_drive();
+            }
             let is_stranger = !resource.is_some_and(Resource::is_public)
                 && caller.id == CallerId::Anyone
                 && !caller.may_all(Right::Read, "");
@@ -148,7 +150,7 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
             let asked = AuthenticatedRequest {
                 shared: Arc::clone(shared),
                 caller,
-                services,
+                services: Arc::new(services),
                 resource,
                 gone: gone.clone(),
             };
@@ -193,6 +195,11 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
+}
+
+/// Whether a request says that `kepler mount` has sent it. That gives it no further permission.
+fn is_from_mount(head: &Parts) -> bool {
+    head.headers.get("kepler-client").is_some_and(|client| client.as_bytes().starts_with(b"kepler-mount/"))
 }
 
 /// Answers a request of S3.

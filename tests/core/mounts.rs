@@ -11,10 +11,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, full_or};
+use kepler_protocol::api::CreatedKey;
+use kepler_tests::cluster::{Cluster, client_with, full_or};
 use kepler_tests::mount::Mount;
 use kepler_tests::situations::for_member;
 use kepler_tests::waits::eventually;
+use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
@@ -35,6 +37,20 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
     fs::write(path("a/new"), "two")?;
     fs::rename(path("a/new"), path("a/b/one"))?;
     ensure!(fs::read(path("a/b/one"))? == b"two");
+    // As Vim saves. A share link follows.
+    let name = format!("{}a/b/one", cluster.nodes[0].home());
+    let link = json!({ "kind": "link", "grants": [{ "right": "read", "on": name }] });
+    let create = cluster.nodes[0].client().post(cluster.nodes[0].url() + "/v1/keys").json(&link);
+    let link: CreatedKey = create.send().await?.error_for_status()?.json().await?;
+    let guest = client_with(Some(&format!("{}.{}", link.id, link.secret.context("no secret")?)));
+    fs::rename(path("a/b/one"), path("a/b/one.old"))?;
+    fs::write(path("a/b/one"), "two")?;
+    fs::remove_file(path("a/b/one.old"))?;
+    eventually("the link serves the saved file", async || {
+        let answer = guest.get(format!("{}/v1/files/{name}", cluster.nodes[1].url())).send().await;
+        answer.is_ok_and(|answer| answer.status().is_success())
+    })
+    .await?;
     fs::rename(path("a"), path("c"))?;
     ensure!(fs::read(path("c/b/one"))? == b"two" && !path("a").exists());
     let refused = fs::remove_dir(path("c/b")).map_err(|error| error.kind());

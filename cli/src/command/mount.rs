@@ -112,6 +112,7 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     let mounted =
         || output.note(&format!("{} is mounted; unmount it with `umount {0}` or Ctrl-C", dir.display()));
     let client = if options.is_offline { client } else { client.with_members().await };
+    Client::identify_as_mount();
     let left = serve(client, &dir, options, mounted, stop).await?;
     ensure!(left.is_empty(), "{}", describe_left(&left, &dir));
     Ok(())

@@ -15,6 +15,7 @@ mod object_versions;
 mod operator;
 mod purging;
 mod retention;
+mod saves;
 mod second_factors;
 mod shares;
 mod sharing;
@@ -71,6 +72,8 @@ pub struct GuardedServices {
     granted: CancellationToken,
     /// Whether the request may come from another person than the key's holder.
     is_delegated: bool,
+    /// Whether the request comes from the mount or by WebDAV.
+    is_drive: bool,
     makes_home_only_keys: bool,
 }
 
@@ -84,6 +87,7 @@ impl GuardedServices {
             caller,
             granted,
             is_delegated: false,
+            is_drive: false,
             makes_home_only_keys: false,
         }
     }
@@ -96,6 +100,7 @@ impl GuardedServices {
             by: None,
             granted: CancellationToken::new(),
             is_delegated: false,
+            is_drive: false,
             makes_home_only_keys: false,
         }
     }
@@ -273,10 +278,11 @@ impl GuardedServices {
         }
     }
 
-    /// Queues the thumbnails of a new file, and redacts the result for the caller.
-    fn after_upload(&self, written: Result<Receipt, WriteError>) -> Result<Receipt, WriteError> {
+    /// Queues the thumbnails of a new file, lets links follow a save, and redacts the result for the caller.
+    async fn after_upload(&self, written: Result<Receipt, WriteError>) -> Result<Receipt, WriteError> {
         let receipt = written.map_err(|error| self.redact_error(error))?;
         self.services.thumbnails.note_upload(&receipt.name);
+        self.note_write(&receipt).await;
         Ok(self.redact_receipt(receipt))
     }
 
@@ -335,7 +341,7 @@ impl GuardedServices {
             self.check_sources(sources).await?;
             request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
             let written = self.services.files.write(request, protection, self.by.clone()).await;
-            self.after_upload(written)
+            self.after_upload(written).await
         })
     }
 
@@ -380,8 +386,7 @@ impl GuardedServices {
     ) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         self.check_write(name)?;
-        let delete = self.services.files.delete(name, version, precondition, durability, self.by.clone());
-        self.ending(name, Box::pin(delete)).await
+        self.ending(name, self.delete_file(name, version, precondition, durability)).await
     }
 
     /// Moves a file. `precondition` applies to `to`; with a `version`, any other head of `from` counts as not found.
@@ -398,8 +403,7 @@ impl GuardedServices {
         self.check_write(&from)?;
         self.check_write(&to)?;
         let rename = Rename { from: from.clone(), version, to, precondition, durability };
-        let moved = self.services.files.rename(rename, self.by.clone());
-        self.ending(&from, Box::pin(moved)).await.map_err(|error| self.redact_error(error))
+        self.ending(&from, self.move_file(rename)).await.map_err(|error| self.redact_error(error))
     }
 
     /// The versions and chunks of a name.
@@ -580,7 +584,7 @@ impl GuardedServices {
         let done = multipart
             .complete_upload(id, CompleteRequest { parts, sums, precondition, durability }, self.by.clone())
             .await;
-        self.after_upload(done)
+        self.after_upload(done).await
     }
 
     pub async fn abort_upload(&self, id: &UploadId) -> Result<(), WriteError> {

@@ -3,6 +3,7 @@
 mod forgotten;
 mod login_secrets;
 mod masters;
+mod saves;
 mod selection;
 pub mod setup;
 pub mod temporary;
@@ -23,6 +24,7 @@ use minicbor::{Decode, Encode};
 pub use self::forgotten::ForgottenMachine;
 pub use self::login_secrets::LoginSecrets;
 pub use self::masters::{FormerSecret, MasterSecrets};
+pub use self::saves::{EditorSave, EditorSaves, Rebinding};
 pub use self::selection::LinkSelection;
 use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{delete_if_unchanged, get, update};

@@ -1,5 +1,6 @@
 //! Sends a request, repeats it on another node where that is safe, and turns an error into a [`Failure`].
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -20,6 +21,9 @@ use crate::failure::{Effect, Failure};
 /// The longest problem document that is read, in bytes.
 const MAX_PROBLEM: usize = 64 << 10;
 
+/// See [`Client::identify_as_mount`].
+static IS_MOUNT: AtomicBool = AtomicBool::new(false);
+
 /// Whether a request changes nothing. Some reads are a POST, to keep secrets out of their URL, or because the first one
 /// creates what it returns.
 fn only_reads(request: &Request) -> bool {
@@ -31,11 +35,19 @@ fn only_reads(request: &Request) -> bool {
 }
 
 impl Client {
+    /// Makes all clients of this process say that it is a mount. Share links then follow an editor's save.
+    pub fn identify_as_mount() {
+        IS_MOUNT.store(true, Ordering::Relaxed);
+    }
+
     /// A request with the client's version and credentials. It is not directed to a node yet.
     pub(super) fn prepare(&self, http: &reqwest::Client, method: Method, target: &str) -> RequestBuilder {
-        let request = http
-            .request(method, format!("{ANY_NODE}{target}"))
-            .header("Kepler-Client", concat!("kepler/", env!("CARGO_PKG_VERSION")));
+        let program = if IS_MOUNT.load(Ordering::Relaxed) {
+            concat!("kepler-mount/", env!("CARGO_PKG_VERSION"))
+        } else {
+            concat!("kepler/", env!("CARGO_PKG_VERSION"))
+        };
+        let request = http.request(method, format!("{ANY_NODE}{target}")).header("Kepler-Client", program);
         match &self.login.token {
             Some(token) => request.bearer_auth(token),
             None => request,

@@ -14,6 +14,7 @@
 //! | `accounts` | adding, changing and removing users; welcome codes |
 //! | `issuer` | creating and listing keys, links and chosen S3 credentials |
 //! | `authenticator` | whether a key is accepted, and with which grants; the words of a refusal |
+//! | `saves` | rebinding share links after an editor's save |
 //! | `links` | whether a share link's file, folder or selection is still there; ended links |
 //! | `folders` | homes, shared folders and their members |
 //! | `second_factors` | the codes that a sign-in needs besides the password |
@@ -32,6 +33,7 @@ mod known;
 mod links;
 mod passwords;
 mod reset;
+mod saves;
 mod second_factors;
 mod secrets;
 mod sessions;
@@ -55,6 +57,7 @@ use self::links::Links;
 use self::passwords::Passwords;
 pub use self::passwords::{PasswordError, SecondFactorError};
 use self::reset::KeyReset;
+use self::saves::SaveFollower;
 use self::second_factors::{SecondFactors, UnstoredAttempts};
 pub(crate) use self::secrets::Secrets;
 use self::sessions::Sessions;
@@ -75,6 +78,7 @@ pub struct KeyLayers {
     pub(crate) second_factors: Arc<SecondFactors>,
     pub(crate) shared_folders: Arc<SharedFolders>,
     pub(crate) links: Arc<Links>,
+    pub(crate) saves: SaveFollower,
     pub authenticator: Arc<Authenticator>,
     pub(crate) issuer: Arc<KeyIssuer>,
     pub(crate) accounts: Arc<Accounts>,
@@ -211,6 +215,7 @@ impl KeyLayers {
             second_factors,
             shared_folders,
             links,
+            saves: SaveFollower::new(storage, known),
             authenticator,
             issuer,
             accounts,
@@ -226,6 +231,7 @@ impl KeyLayers {
         let mut result = links.and(self.sign_in_codes.sweep_sign_ins().await);
         result = result.and(self.shared_folders.sweep_folders().await);
         result = result.and(self.links.sweep_ended_links().await);
+        result = result.and(self.saves.sweep_saves().await);
         result = result.and(Box::pin(self.sessions.end_setup_keys()).await);
         result.and(self.key_records.sweep_keys().await)
     }

@@ -1,7 +1,12 @@
-//! A share link ends with its file or folder, through whichever interface that goes.
+//! A share link ends with its file or folder, through whichever interface that goes. It follows an editor's save.
 
 use kepler_api::Durability;
-use kepler_types::access::Key;
+use kepler_base::clock::wall_clock;
+use kepler_records::keys::{EditorSave, EditorSaves};
+use kepler_service::GuardedServices;
+use kepler_types::access::{CallerId, Key};
+use kepler_types::key_records::Revocation;
+use kepler_types::time::UnixMillis;
 use serde_json::json;
 
 use super::client::Gateway;
@@ -83,6 +88,120 @@ async fn a_file_link_survives_saving_and_ends_with_a_move_or_delete() {
     ] {
         assert!(!survives(&gateway, "d/a", &steps).await, "{steps:?}");
     }
+}
+
+const ASIDE: Step<'_> = ("MOVE /dav/d/a\nDestination: /dav/d/old", "");
+const TO_BACKUP: Step<'_> = ("MOVE /dav/d/a\nDestination: /dav/d/a~", "");
+const REFILL: Step<'_> = ("PUT /dav/d/a", "saved");
+const DELETE_OLD: Step<'_> = ("DELETE /dav/d/old", "");
+
+#[tokio::test]
+async fn a_link_follows_a_save_that_moves_the_old_file_aside() {
+    let gateway = Gateway::owned(&["d/a"]).await;
+    let (new, into_place) = (("PUT /dav/d/new", "saved"), ("MOVE /dav/d/new\nDestination: /dav/d/a", ""));
+    let by_mount = [
+        ("POST /v1/move\nKepler-Client: kepler-mount/0.6.0", r#"{"from": "d/a", "to": "d/old"}"#),
+        ("PUT /v1/files/d/a\nKepler-Client: kepler-mount/0.6.0", "saved"),
+        ("DELETE /v1/files/d/old\nKepler-Client: kepler-mount/0.6.0", ""),
+    ];
+    for steps in [
+        &[new, ASIDE, into_place, DELETE_OLD][..],
+        &[ASIDE, ("PUT /dav/d/a", ""), REFILL, DELETE_OLD, ASIDE, REFILL, DELETE_OLD],
+        &[TO_BACKUP, REFILL, TO_BACKUP, REFILL],
+        &[new, ("MOVE /dav/d/a\nDestination: /dav/d/a_original", ""), into_place],
+        &by_mount,
+    ] {
+        assert!(survives(&gateway, "d/a", steps).await, "{steps:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_link_follows_nothing_that_only_resembles_a_save() {
+    let gateway = Gateway::owned(&["d/a", "e/other"]).await;
+    let archive = ("MOVE /dav/d/old\nDestination: /dav/e/old", "");
+    for steps in [
+        // A scanner.
+        &[ASIDE, REFILL][..],
+        &[ASIDE, REFILL, archive, ("PUT /dav/d/old", "other"), DELETE_OLD],
+        &[ASIDE, REFILL, ASIDE, REFILL, DELETE_OLD],
+        // A delete, a move to another folder, and a rename that is undone.
+        &[ASIDE, DELETE_OLD, REFILL],
+        &[TO_BACKUP, ("DELETE /dav/d/a~", ""), REFILL],
+        &[("MOVE /dav/d/a\nDestination: /dav/e/a~", ""), REFILL, ("DELETE /dav/e/a~", "")],
+        &[TO_BACKUP, ("MOVE /dav/d/a~\nDestination: /dav/d/a", "")],
+        // The new file is not the one that refilled the name.
+        &[ASIDE, REFILL, ("DELETE /dav/d/a", ""), REFILL, DELETE_OLD],
+        &[TO_BACKUP, PRIVATE, REFILL],
+        // One step is not a drive's.
+        &[("POST /v1/move", r#"{"from": "d/a", "to": "d/old"}"#), REFILL, DELETE_OLD],
+        &[ASIDE, PRIVATE, DELETE_OLD],
+        &[ASIDE, REFILL, ("DELETE /v1/files/d/old", "")],
+        // The link had ended before the save.
+        &[("DELETE /dav/d/a", ""), PRIVATE, TO_BACKUP, REFILL],
+    ] {
+        assert!(!survives(&gateway, "d/a", steps).await, "{steps:?}");
+    }
+}
+
+#[tokio::test]
+async fn all_steps_of_a_save_need_the_same_key() {
+    let gateway = Gateway::owned(&[]).await;
+    let other = gateway.grant("key", "admin", &["d/"]).await;
+    for by_other in 0..4 {
+        gateway.store("d/a", "shared").await;
+        let link = gateway.grant("link", "read", &["d/a"]).await;
+        for (at, (request, body)) in [ASIDE, REFILL, DELETE_OLD].into_iter().enumerate() {
+            let token = if at == by_other { &other } else { OWNER };
+            assert!(gateway.by(token, request, body).await.status < 300, "{request}");
+        }
+        let status = gateway.by(&link, "GET /v1/files/d/a", "").await.status;
+        assert_eq!(status == 200, by_other == 3, "step {by_other}: {status}");
+    }
+}
+
+#[tokio::test]
+async fn during_a_save_a_link_serves_nothing_and_the_sweep_waits() {
+    let gateway = Gateway::owned(&["d/a", "d/b"]).await;
+    let selection =
+        gateway.by(OWNER, "POST /v1/shares", r#"{"folder": "d/", "names": ["a", "b"]}"#).await.json();
+    let selection = ["id", "secret"].map(|field| selection[field].as_str().unwrap()).join(".");
+    let links = [gateway.grant("link", "read", &["d/a"]).await, selection];
+    run(&gateway, &[("DELETE /dav/d/b", "")]).await;
+    for step in [ASIDE, REFILL, DELETE_OLD] {
+        run(&gateway, &[step]).await;
+        gateway.node.services.keys.sweep().await.unwrap();
+        for link in &links {
+            let answer = gateway.by(link, "GET /v1/files/d/a", "").await;
+            if step == DELETE_OLD {
+                assert_eq!((answer.status, &answer.body[..]), (200, &b"saved"[..]));
+            } else {
+                assert!([401, 404].contains(&answer.status), "{step:?}: {answer:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_save_that_stalls_for_a_minute_ends_the_link() {
+    let gateway = Gateway::owned(&["d/a"]).await;
+    let services = &gateway.node.services;
+    let link = gateway.grant("link", "read", &["d/a"]).await;
+    let head = async |name: &str| {
+        let guarded = GuardedServices::unrestricted(services.clone());
+        guarded.head(&name.parse().unwrap()).await.unwrap()
+    };
+    let old = head("d/a").await;
+    run(&gateway, &[TO_BACKUP]).await;
+    let aside = head("d/a~").await;
+    let long_ago = UnixMillis(wall_clock().0 - 60_000);
+    let saves = EditorSaves::default().with(EditorSave::begin(&old, aside.dot, &aside, long_ago).unwrap());
+    services.records.put(&CallerId::Root, &saves, Durability::Quorum).await.unwrap();
+    run(&gateway, &[REFILL]).await;
+    assert_eq!(gateway.by(&link, "GET /v1/files/d/a", "").await.status, 401);
+
+    services.keys.sweep().await.unwrap();
+    assert!(services.records.get::<Revocation>(&id_of(&link).parse().unwrap()).await.unwrap().is_some());
+    assert!(services.records.get::<EditorSaves>(&CallerId::Root).await.unwrap().is_none());
 }
 
 #[tokio::test]

@@ -37,7 +37,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (Manual("run `kepler sync` once with --new-cluster in each synchronized folder"), &["SyncRecord"]),
     (Manual("create share links and unused welcome links again"), &["FileTracking", "WelcomeIssuer"]),
     // They belong to links, to history and to the last ten minutes.
-    (LeftOut, &["LinkSelection", "FormerKey", "TypedPassword", "SignInIssuer"]),
+    (LeftOut, &["LinkSelection", "EditorSaves", "FormerKey", "TypedPassword", "SignInIssuer"]),
     // History is not backed up.
     (LeftOut, &["Snapshot", "RestorePoint", "Eviction", "FolderEviction", "Author"]),
     // Work in progress.

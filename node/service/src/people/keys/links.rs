@@ -2,6 +2,7 @@
 //!
 //! A link is *bound* to the identity of each target ([`Version::file`]); that of a folder is its marker's. It works only
 //! while every target still has that identity. No delete or move has to know about links, so none can forget them.
+//! Only [an editor's save](super::saves) binds a link to another file.
 //! A link is a key, so it also ends when it expires or is revoked, and with its creator or its user's permission to share.
 //! `Authenticator::key` checks all of these. The sweep only records, as a revocation, that a link has lost its target.
 //!
@@ -17,8 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
 use kepler_api::Durability;
+use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::keys::{LinkSelection, bind_link};
+use kepler_records::keys::{EditorSave, EditorSaves, LinkSelection, bind_link};
 use kepler_types::access::{Caller, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::{FileTracking, Revocation};
 use kepler_types::level;
@@ -152,21 +154,52 @@ impl Links {
     }
 
     async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {
-        if self.key_records.is_revoked(&link.id).await? {
+        if self.key_records.is_revoked(&link.id).await?
+            || !self.has_lost_target(link).await?
+            || self.may_follow_save(link).await?
+        {
             return Ok(());
         }
+        // A save may have rebound the link since the sweep read it.
+        match self.records.get::<Key>(&link.id).await? {
+            Some(stored) if self.has_lost_target(&stored.value).await? => self.end_link(&link.id).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a majority knows that a link has lost a target, or all of its selection.
+    async fn has_lost_target(&self, link: &Key) -> Result<bool, ReadError> {
         if self.has_lost_selection(link).await? {
-            return self.end_link(&link.id).await;
+            return Ok(true);
         }
         if self.has_targets(link).await? {
-            return Ok(());
+            return Ok(false);
         }
         for (name, file) in &link.bound() {
             if self.file_at(name, Consistency::Majority).await?.as_ref() != Some(file) {
-                return self.end_link(&link.id).await;
+                return Ok(true);
             }
         }
-        Ok(())
+        Ok(false)
+    }
+
+    /// Whether one of a link's files may be in the middle of an editor's save.
+    async fn may_follow_save(&self, link: &Key) -> Result<bool, ReadError> {
+        let mut targets = link.bound();
+        targets.extend(self.selection(link).await?.unwrap_or_default().0);
+        // The first step is stored only after its move.
+        for name in targets.keys() {
+            let survivors = self.names.survivors(name).await?;
+            if survivors.iter().any(|version| EditorSave::may_have_begun(version, wall_clock())) {
+                return Ok(true);
+            }
+        }
+        if self.names.catch_up().await? != Consistency::Majority {
+            return Ok(true);
+        }
+        let stored = self.records.scan::<EditorSaves>().await?.records;
+        let mut saves = stored.iter().flat_map(|stored| stored.value.recent(wall_clock()));
+        Ok(saves.any(|save| targets.contains_key(&save.name)))
     }
 
     async fn try_bind_stored(&self, id: &KeyId) -> Result<(), WriteError> {
