@@ -5,7 +5,6 @@
 
 mod copies;
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -18,12 +17,12 @@ use kepler_requests::Failure;
 use kepler_terminal::output::{complain, visible};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
-use unicode_normalization::UnicodeNormalization as _;
 
 pub use self::copies::RuleCopy;
 use crate::flags::RuleArg;
 use crate::ignore_files::{FormerName, IgnoreFiles, is_metadata};
-use crate::patterns::{WILDCARDS, glob_of};
+use crate::patterns::glob_of;
+use crate::rule_files::{decode, spellings};
 
 const MAX_RULES: usize = 10_000;
 
@@ -142,20 +141,14 @@ impl Filter {
         decision.and_then(|(folder, is_ignored)| is_ignored.then_some(folder))
     }
 
-    /// Adds a line of a file. Blanks or quotes around it, and a comment after it, may be part of a name as they are for rsync.
-    /// Mostly they are not, so the line counts with and without them. It also counts with accents composed and decomposed,
-    /// and with Windows' backslashes as slashes.
+    /// Adds a line of a file in all its [`spellings`].
     fn add_line(&mut self, line: &str, include: bool) -> Result<(), Failure> {
         let clean = typed::value(line);
         if clean.is_empty() || line.trim_start().starts_with(['#', ';']) {
             return Ok(());
         }
         self.add(clean, include)?;
-        let slashed = if clean.contains(WILDCARDS) { clean.to_owned() } else { clean.replace('\\', "/") };
-        let mut spellings = BTreeSet::from([line.to_owned(), slashed.nfc().collect()]);
-        // A decomposed letter in a character class would match its bare letter.
-        spellings.extend((!clean.contains('[')).then(|| slashed.nfd().collect()));
-        for spelling in spellings.iter().filter(|spelling| *spelling != clean && clean != "!") {
+        for spelling in spellings(line).iter().filter(|spelling| *spelling != clean && clean != "!") {
             if Rule::parse(spelling, include).is_ok() {
                 self.add(spelling, include)?;
             }
@@ -211,12 +204,13 @@ fn read_patterns(path: &Path) -> Result<String> {
         has_bom || !bytes.contains(&0),
         "the file has NUL bytes, as UTF-16 does: save it as UTF-8"
     );
-    if has_bom || str::from_utf8(&bytes).is_ok() {
-        return Ok(typed::decode(&bytes));
+    let (text, guessed) = decode(&bytes);
+    if guessed.is_empty() {
+        return Ok(text);
     }
     let path = visible(&path.display().to_string());
     complain(&format!("kepler: warning: the patterns in {path} are not UTF-8, and are read as Windows-1252"));
-    Ok(encoding_rs::WINDOWS_1252.decode(&bytes).0.into_owned())
+    Ok(text)
 }
 
 #[cfg(test)]

@@ -3,23 +3,22 @@
 //! The walk reads a folder's file before it looks at the folder's names, so a scan never uses outdated rules.
 
 mod former_names;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use kepler_local::platform::files;
-use kepler_protocol::typed;
 use parking_lot::RwLock;
 
 pub use self::former_names::{FormerName, MAX_FORMER_NAMES};
+use self::rules::{IgnoreFile, MAX_FILE_BYTES, Reading};
 
 /// The name of a file with rules.
 pub const NAME: &str = ".keplerignore";
 
-/// How much of one file is read, and of all files together.
-const MAX_FILE_BYTES: usize = 64 << 10;
+/// How much of all files together is read.
 const MAX_TOTAL_BYTES: usize = 1 << 20;
 
 /// The most files that are used.
@@ -75,16 +74,8 @@ pub struct IgnoreFiles {
     /// By their folders, each with its slash. The top's is empty.
     by_folder: RwLock<BTreeMap<String, IgnoreFile>>,
     former_names: RwLock<Vec<FormerName>>,
-    clutter: Gitignore,
+    clutter: IgnoreFile,
     skips_clutter: bool,
-}
-
-#[derive(Debug)]
-struct IgnoreFile {
-    bytes: Vec<u8>,
-    rules: Gitignore,
-    /// Why some of it is not used.
-    problem: Option<String>,
 }
 
 /// Whether `path` is that of a file with rules.
@@ -114,7 +105,7 @@ impl IgnoreFiles {
         Self {
             by_folder: RwLock::default(),
             former_names: RwLock::default(),
-            clutter: IgnoreFile::parse(clutter.into()).rules,
+            clutter: IgnoreFile::parse(clutter.into()),
             skips_clutter,
         }
     }
@@ -128,7 +119,7 @@ impl IgnoreFiles {
         match self.decide(path, is_folder) {
             Some((_, is_ignored)) => is_ignored,
             None if !is_folder && is_metadata(path) => self.skips_clutter || file_name(path) == FOLDER_ICON,
-            None => self.clutter.matched(path, is_folder).is_ignore(),
+            None => self.clutter.ignores(Reading::Exact, path, is_folder) == Some(true),
         }
     }
 
@@ -150,11 +141,16 @@ impl IgnoreFiles {
     /// Asks only the files in the folders on the way to `head`, with which `path` begins.
     fn decide_from(&self, head: &str, path: &str, is_folder: bool) -> Option<(String, bool)> {
         let by_folder = self.by_folder.read();
-        head.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]).find_map(|start| {
-            let (folder, inside) = path.split_at(start);
-            let found = by_folder.get(folder)?.rules.matched(inside, is_folder);
-            (!found.is_none()).then(|| (folder.to_owned(), found.is_ignore()))
-        })
+        let decide = |reading| {
+            head.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]).find_map(|start| {
+                let (folder, inside) = path.split_at(start);
+                Some((folder.to_owned(), by_folder.get(folder)?.ignores(reading, inside, is_folder)?))
+            })
+        };
+        match decide(Reading::Exact) {
+            ignored @ Some((_, true)) => ignored,
+            exact => decide(Reading::Lenient).filter(|(_, is_ignored)| *is_ignored).or(exact),
+        }
     }
 
     /// Takes the rules of `folder`, which is at `place`. `has` tells whether it holds a name; a subfolder's ends in a slash.
@@ -193,29 +189,6 @@ impl IgnoreFiles {
     }
 }
 
-impl IgnoreFile {
-    /// A bad line is left out, as Git does. Failing instead would also keep its correction from arriving.
-    fn parse(bytes: Vec<u8>) -> Self {
-        let mut problem = None;
-        let mut text = typed::decode(&bytes);
-        if bytes.len() > MAX_FILE_BYTES {
-            text.truncate(text.rfind('\n').unwrap_or(0));
-            problem = Some("only its first 64 KiB are used".to_owned());
-        }
-        let mut builder = GitignoreBuilder::new(".");
-        for (number, line) in (1..).zip(text.lines()) {
-            if builder.add_line(None, line).is_err() {
-                problem.get_or_insert_with(|| format!("line {number} is not a valid pattern"));
-            }
-        }
-        let rules = builder.build().unwrap_or_else(|_| {
-            problem = Some("its patterns are too complex, and none is used".to_owned());
-            Gitignore::empty()
-        });
-        Self { bytes, rules, problem }
-    }
-}
-
 /// `None` unless it is a regular file.
 fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
     let read = || -> io::Result<_> {
@@ -233,7 +206,7 @@ fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
 mod tests {
     use super::*;
 
-    fn enter(files: &IgnoreFiles, folder: &str, text: &str) -> io::Result<()> {
+    fn enter(files: &IgnoreFiles, folder: &str, text: impl AsRef<[u8]>) -> io::Result<()> {
         let place = tempfile::tempdir()?;
         std::fs::write(place.path().join(NAME), text)?;
         files.enter(folder, place.path(), |_| true)
@@ -257,6 +230,56 @@ mod tests {
         assert_eq!(IgnoreFile::parse(CLUTTER.into()).problem, None);
         files.enter("", Path::new(""), |_| false)?;
         assert!(!files.ignores("x.log", false) && !files.ignores("a/top", false));
+        Ok(())
+    }
+
+    #[test]
+    fn rules_work_however_they_were_saved() -> io::Result<()> {
+        let texts: [(&[u8], bool); 10] = [
+            (b"*.log\nMy Prive\xcc\x81/a", false),
+            (b"*.log\rMy Priv\xc3\xa9/a\r", false),
+            (b"*.log\t\n  ./My\xc2\xa0Priv\xc3\xa9/a\n", false),
+            (b"*.log # noise\n  # a comment\n\"My Priv\xc3\xa9\\a\"", false),
+            (b"# B\xfcro\r\n*.log\r\nMy Priv\xc3\xa9/a", false),
+            (b"\xff\xfe*\0.\0l\0o\0g\0\r\0*\0\xe9\0/\0a\0", false),
+            (b"*.log\r\nMy Priv\xe9/a\r\n", true),
+            (b"\xef\xbb\xbf*.log\nMy Priv\xe9/a", true),
+            (b"*\0.\0l\0o\0g\0\n\0*\0\xe9\0/\0a\0", true),
+            (b"*.log\n*/a\n !b.log", true),
+        ];
+        for (text, has_problem) in texts {
+            let files = IgnoreFiles::new(false);
+            enter(&files, "", text)?;
+            let paths = ["a.log", "My Priv\u{e9}/a", "My Prive\u{301}/a", "keep"];
+            let text = text.escape_ascii();
+            assert_eq!(paths.map(|path| files.ignores(path, false)), [true, true, true, false], "{text}");
+            assert_eq!(!files.problems().is_empty(), has_problem, "{text}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn the_syntax_stays_that_of_git() -> io::Result<()> {
+        let files = IgnoreFiles::new(false);
+        enter(&files, "", ";a\n- b\nc\\ \n\\#d\n\\*\n{1F}\n e\n*.o\r!keep.o\r")?;
+        for path in [";a", "- b", "c ", "#d", "*", "{1F}", " e", "x.o"] {
+            assert!(files.ignores(path, true), "{path}");
+        }
+        for path in ["b", "c", "x", "keep.o"] {
+            assert!(!files.ignores(path, true), "{path}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn no_other_spelling_includes_what_the_exact_one_ignores() -> io::Result<()> {
+        let files = IgnoreFiles::new(true);
+        enter(&files, "", "*.key\n!\u{e9}.key\n!a.key # public\n")?;
+        enter(&files, "in/", "x\r!b.key\r!Thumbs.db\r")?;
+        for path in ["e\u{301}.key", "a.key", "in/b.key", "in/Thumbs.db"] {
+            assert!(files.ignores(path, false), "{path}");
+        }
+        assert!(!files.ignores("\u{e9}.key", false));
         Ok(())
     }
 

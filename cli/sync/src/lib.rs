@@ -18,6 +18,7 @@ mod patterns;
 mod pull;
 mod push;
 mod remote;
+mod rule_files;
 mod trees;
 mod two_way;
 

@@ -3,7 +3,6 @@
 //! The files themselves are the user's text, and are not rewritten.
 
 use anyhow::{Result, ensure};
-use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
 use super::{IgnoreFiles, NAME};
@@ -87,8 +86,9 @@ impl IgnoreFiles {
         self.by_folder.read().iter().any(|(folder, file)| {
             let Some(old) = from.strip_prefix(folder).filter(|old| !old.is_empty()) else { return false };
             let new = to.strip_prefix(folder).unwrap_or_default();
-            let text = typed::decode(&file.bytes);
-            text.lines().any(|line| !renamed_patterns(&as_flag_pattern(line), old, new, is_shared).is_empty())
+            file.patterns()
+                .iter()
+                .any(|line| !renamed_patterns(&as_flag_pattern(line), old, new, is_shared).is_empty())
         })
     }
 
