@@ -58,11 +58,11 @@ pub struct Action {
 pub enum Phase {
     /// Conflicts, history, and moves of whole folders.
     Prepare,
-    /// Moves of files, deletes of local files, and deletes in the store that free a name.
+    /// Moves of files, and deletes of files that free a name, or room on the disk.
     Remove,
     /// Deletes of folders in the store that free a name.
     RemoveMarkers,
-    /// Deletes of local folders, the innermost first.
+    /// Deletes of local folders that free a name, the innermost first.
     RemoveFolders,
     /// New local folders, the outermost first.
     MakeFolders,
@@ -74,11 +74,20 @@ pub enum Phase {
     Discard,
     /// The other deletes of folders in the store.
     DiscardMarkers,
+    /// The other deletes of local files.
+    Trash,
+    /// The other deletes of local folders, the innermost first.
+    TrashFolders,
 }
 
 impl Phase {
     /// Whether its actions must run one after another.
     pub const fn is_sequential(self) -> bool {
-        matches!(self, Self::RemoveFolders | Self::MakeFolders)
+        matches!(self, Self::RemoveFolders | Self::MakeFolders | Self::TrashFolders)
+    }
+
+    /// Whether its actions are local deletes that wait for downloads.
+    pub const fn awaits_downloads(self) -> bool {
+        matches!(self, Self::Trash | Self::TrashFolders)
     }
 }

@@ -44,12 +44,14 @@ pub fn apply_answer<E: Entries>(
     Ok(approved)
 }
 
-/// Accepts the local folder that has replaced a shared one, or has it moved aside. An answer about the shared folder's deletion
-/// does not cover a replacement that was made since.
+/// Accepts the local folder that has replaced a shared one or is its namesake, or has it moved aside. An answer about the shared
+/// folder's deletion does not cover a replacement that was made since.
 fn answer_for_replacement(shared: &mut Entry, answer: Answer, moves: &mut Moves) {
     let was_judged_by_files = shared.local_folder_id().is_none() && !shared.is_held();
     let may_be_replaced = shared.is_replaced_folder() || was_judged_by_files;
-    if !may_be_replaced || shared.local.is_none() || shared.remote.is_none() {
+    let is_replacement = may_be_replaced && shared.local.is_some() && shared.remote.is_some();
+    let is_namesake = shared.is_new_on_disk();
+    if !is_replacement && !is_namesake {
         return;
     }
     if answer == Answer::Keep {
@@ -57,6 +59,8 @@ fn answer_for_replacement(shared: &mut Entry, answer: Answer, moves: &mut Moves)
         if !moves.in_the_way.iter().any(|outer| shared.path.starts_with(outer)) {
             moves.in_the_way.insert(shared.path.clone());
         }
+    } else if is_namesake {
+        shared.accept_namesake();
     } else if !shared.is_held() {
         shared.adopt_local_folder();
     }

@@ -32,6 +32,8 @@ pub struct Folder<'a> {
     pub unsent: &'a [Entry],
     /// The quotas that some of those files wait for, if they are known.
     pub full_quotas: Option<&'a FullQuotas>,
+    /// The bytes that downloads may add to the disk before any file is deleted.
+    pub disk_room: u64,
     /// The entries of the tasks that are under way.
     pub running: &'a [Entry],
     /// How many names in this folder both the store and the base have.

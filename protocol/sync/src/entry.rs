@@ -160,6 +160,8 @@ pub enum Outcome {
     },
     /// The local file now equals the remote one.
     Applied(Local),
+    /// The same, and the download has taken the file from its [old name](crate::Task::from).
+    Renamed(Local),
     /// The local file has the remote bytes, although its CID differs.
     SameBytes,
     /// The path is no longer on the disk, and has no base.
@@ -567,7 +569,7 @@ impl Entry {
         }
         // A gap in the feed since the plan has marked the base that the step makes.
         let doubt = self.fetched.as_deref().or(self.base.as_ref()).map(|base| base.trust);
-        let is_applied = matches!(outcome, Outcome::Applied(_));
+        let is_applied = matches!(outcome, Outcome::Applied(_) | Outcome::Renamed(_));
         let current = std::mem::replace(&mut self.remote, planned.remote.clone());
         self.finish(outcome);
         self.remote = current;
@@ -603,7 +605,7 @@ impl Entry {
                 old_folder: None,
                 ..base
             })),
-            Outcome::Applied(local) => {
+            Outcome::Applied(local) | Outcome::Renamed(local) => {
                 // A merged mode counts as a local change, which is sent next.
                 let stored_mode = self.remote.as_ref().and_then(|remote| remote.mode);
                 let is_merged = local.mode.is_some() && self.mode_to_apply() != stored_mode;
@@ -789,6 +791,15 @@ impl Entry {
         if let Some((base, local)) = self.base.as_mut().zip(self.local.as_mut()) {
             base.folder_id.clone_from(&local.folder_id);
             local.is_implied = false;
+        }
+    }
+
+    /// Lets a [namesake](crate::namesakes) be merged with the shared folder.
+    pub fn accept_namesake(&mut self) {
+        if self.remote.is_some() {
+            self.reconcile();
+        } else {
+            self.begin(Step::Upload);
         }
     }
 

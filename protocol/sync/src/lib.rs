@@ -16,7 +16,8 @@
 //! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
 //! | `context`, `moves` | what the planner knows of the whole folder; folders that the store moves |
 //! | `successors`, `quotas`, `room` | deletes that wait for a file that cannot be sent; those that make room for it |
-//! | `sharing` | shared folders that were removed or replaced on the disk |
+//! | `local_deletes` | deletes on the disk that wait for downloads |
+//! | `sharing` | shared folders that were removed or replaced on the disk, or have a local folder's name |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
@@ -32,6 +33,7 @@ mod context;
 mod entry;
 mod folders;
 mod guards;
+mod local_deletes;
 mod moves;
 mod pace;
 mod plan;
@@ -63,7 +65,7 @@ pub use self::quotas::{FullQuotas, QuotaRoom, growth};
 pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
 pub use self::save::Save;
 pub use self::schedule::{Busy, SMALL_TRANSFERS, Scheduler, is_small_transfer, transfer_size};
-pub use self::sharing::unchanged_copies;
+pub use self::sharing::{namesakes, unchanged_copies};
 pub use self::successors::Successors;
 pub use self::task::{Entries, Task};
 pub use self::torn::EarlierSave;

@@ -1,7 +1,7 @@
 //! Turns the entries that differ into ordered actions, and into a question if some look like an accident.
 //!
-//! A renamed file becomes a move in the store. On a disk it becomes a delete and a later download, for which the client takes
-//! the file back out of its trash. That order also frees the name on a disk that ignores case.
+//! A renamed file becomes a move in the store. On a disk it becomes a delete and a download, for which the client takes the
+//! file back out of its trash. [`local_deletes`](crate::local_deletes) has their order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,6 +10,7 @@ use crate::action::{Action, Pause, Phase, Question};
 use crate::context::{Departure, Folder};
 use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, find, lineage, overlap, renames_by_files, renames_by_id, within};
+use crate::local_deletes::early_deletes;
 use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::room::deletes_before_moves;
@@ -68,13 +69,13 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     await_vacated_names(entries, &mut steps);
-    let early_deletes = deletes_before_moves(entries, &steps, folder, moves);
-    for at in early_deletes.iter().filter_map(|path| find(entries, path)) {
+    let making_room = deletes_before_moves(entries, &steps, folder, moves);
+    for at in making_room.iter().filter_map(|path| find(entries, path)) {
         steps[at] = Some(Step::DeleteRemote);
     }
     let mut actions = order(entries, &steps, folder);
     let mut held = successors.hold(entries, folder, moves);
-    held.retain(|path| !early_deletes.contains(path));
+    held.retain(|path| !making_room.contains(path));
     actions.retain(|action| {
         let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
         !(is_delete && held.contains(entries[action.entry].path.as_str()))
@@ -383,6 +384,7 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
     // The feed may show the new name of a move a round before the end of the old one.
     let stays = |content: &Content| arriving.contains(content) || (folder.has_settled)(content);
     let needed = NeededNames::of(entries, steps);
+    let early = early_deletes(entries, steps, folder.disk_room);
     let action = |(at, entry): (usize, &Entry)| {
         let step = steps[at]?;
         let removes = step == Step::DeleteRemote
@@ -393,13 +395,16 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
         let phase = match phase(step, entry.is_folder()) {
             Phase::Discard if needed.are_blocked_by(&entry.path) => Phase::Remove,
             Phase::DiscardMarkers if needed.are_blocked_by(&entry.path) => Phase::RemoveMarkers,
+            Phase::Trash if early.contains(&at) => Phase::Remove,
+            Phase::TrashFolders if early.contains(&at) => Phase::RemoveFolders,
             phase => phase,
         };
         Some(Action { entry: at, step, phase, is_loss, is_deletion })
     };
     let mut actions: Vec<_> = entries.iter().enumerate().filter_map(action).collect();
     actions.sort_by_key(|Action { entry, phase, .. }| {
-        (*phase, if *phase == Phase::RemoveFolders { entries.len() - entry } else { *entry })
+        let is_innermost_first = matches!(phase, Phase::RemoveFolders | Phase::TrashFolders);
+        (*phase, if is_innermost_first { entries.len() - entry } else { *entry })
     });
     actions
 }
@@ -416,13 +421,14 @@ const fn phase(step: Step, is_folder: bool) -> Phase {
             _,
         )
         | (Step::MoveFolder { .. } | Step::RenameFolder { .. }, _) => Phase::Prepare,
-        (Step::DeleteLocal, true) => Phase::RemoveFolders,
-        (Step::Move { .. } | Step::DeleteLocal, _) => Phase::Remove,
+        (Step::Move { .. }, _) => Phase::Remove,
         (Step::Download, true) => Phase::MakeFolders,
         (Step::Upload, true) => Phase::MakeMarkers,
         (Step::Upload | Step::Download | Step::SetMode, _) => Phase::Transfer,
         (Step::DeleteRemote, false) => Phase::Discard,
         (Step::DeleteRemote, true) => Phase::DiscardMarkers,
+        (Step::DeleteLocal, false) => Phase::Trash,
+        (Step::DeleteLocal, true) => Phase::TrashFolders,
     }
 }
 

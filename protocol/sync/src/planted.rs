@@ -41,6 +41,12 @@ pub enum Bug {
     StoresOwnFolders,
     /// A file is deleted although its successor could not be sent.
     DeletesBeforeSuccessor,
+    /// A local file is deleted before the downloads of its round.
+    DeletesBeforeDownloads,
+    /// A download that keeps failing holds the local deletes for ever.
+    FailureHoldsDeletes,
+    /// A first sync merges a local folder with the shared folder of its name.
+    MergesNamesake,
     /// A delete waits for a new file that needs its room.
     DeletesMakeNoRoom,
     /// A file is deleted to make room, although an unsent file may be its successor.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::entry::Entry;
-use crate::folders::{Side, file_name, find, renames_by_id};
+use crate::folders::{Side, file_name, find, renames_by_id, within};
 use crate::moves::Moves;
-use crate::sharing::is_replaced;
+use crate::sharing::{is_replaced, namesakes};
 
 /// [Reconciles](Entry::reconcile) entries that are sorted by path, and returns the indexes of those that changed.
 ///
@@ -13,7 +13,7 @@ use crate::sharing::is_replaced;
 /// either side has an equal new file, so that the delete can follow the folder.
 ///
 /// The entries of a folder that is about to be renamed keep their bases, although a new folder may have its old name.
-/// So does a shared folder that was replaced.
+/// So does a shared folder that was replaced. The entries of a namesake get none.
 pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     let mut changed = forget_failed_renames(entries);
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
@@ -21,8 +21,12 @@ pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     let is_due = |at: &usize| {
         !entries[*at].is_unread && !renamed_here.contains(at) && pending_source(entries, *at).is_none()
     };
-    let keeps_base =
-        |at: &usize| moves.awaits_rename(&entries[*at].path) || is_replaced(&entries[*at], moves);
+    let unmerged: Vec<_> = namesakes(entries, moves).into_iter().map(|at| within(entries, at)).collect();
+    let keeps_base = |at: &usize| {
+        moves.awaits_rename(&entries[*at].path)
+            || is_replaced(&entries[*at], moves)
+            || unmerged.iter().any(|folder| folder.contains(at))
+    };
     let (waiting, due): (Vec<_>, Vec<_>) = (0..entries.len()).filter(is_due).partition(keeps_base);
     changed.extend(waiting.into_iter().filter(|at| entries[*at].recognize_own_steps()));
     let (gone, others): (Vec<_>, Vec<_>) = due.into_iter().partition(|at| is_gone(&entries[*at]));

@@ -9,6 +9,8 @@
 //!   share a place in their lane.
 //! - A delete in the store waits for the uploads that appeared with it. One of them may be the same file, edited. If one
 //!   fails, the next plan decides on the delete.
+//! - A [local delete](crate::local_deletes) waits for the downloads that appeared with it or earlier, but for no more than two
+//!   attempts at each.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,6 +19,7 @@ use kepler_types::chunk::SMALL_BYTES;
 
 use crate::action::{Action, Phase};
 use crate::entry::{Entry, Step};
+use crate::local_deletes::{DeleteQueue, take_renames};
 use crate::planted::Bug;
 use crate::task::Task;
 use crate::trees::Content;
@@ -47,20 +50,27 @@ pub struct Scheduler {
     /// The actions before the transfers, in the order of their phases.
     first: VecDeque<Action>,
     transfers: [VecDeque<Action>; LANES.len()],
-    /// The actions after the transfers, by the round in which they appeared.
+    /// The deletes in the store, by the round in which they appeared.
     last: BTreeMap<u64, VecDeque<Action>>,
     /// For each round, how many of its files have yet to be uploaded.
     arriving: BTreeMap<u64, usize>,
+    local_deletes: DeleteQueue,
+    /// For the downloads of renamed files, the indexes of their old entries.
+    old_names: BTreeMap<usize, usize>,
+    /// The pending paths whose download has failed once.
+    failed_downloads: BTreeSet<String>,
     /// The started tasks, by the paths of their entries.
     started: BTreeMap<String, StartedTask>,
     busy: Busy,
 }
 
 struct StartedTask {
+    step: Step,
     phase: Phase,
     lane: usize,
     weight: usize,
     is_running: bool,
+    has_succeeded: bool,
     /// Whether it is the upload of a file, and has not succeeded.
     is_arriving: bool,
     /// For the move of a folder in the store, the round that planned it.
@@ -99,7 +109,7 @@ impl Scheduler {
     /// or their folder is moving.
     ///
     /// Returns the busy paths that are in the way of a folder's move. The caller should cancel their tasks and plan again.
-    pub fn replan(&mut self, entries: Vec<Entry>, actions: Vec<Action>, unready: &[&str]) -> Vec<String> {
+    pub fn replan(&mut self, entries: Vec<Entry>, mut actions: Vec<Action>, unready: &[&str]) -> Vec<String> {
         self.round += 1;
         let before = std::mem::take(&mut self.since);
         let planned = actions.iter().map(|action| entries[action.entry].path.as_str());
@@ -111,13 +121,12 @@ impl Scheduler {
         for path in still_arriving.map(|(path, _)| path.as_str()).chain(unready.iter().copied()) {
             *self.arriving.entry(self.since[path]).or_default() += 1;
         }
+        // The next plan will know both.
+        actions.retain(|action| !self.busy.clashes_with(&entries[action.entry].path));
+        self.queue_local_deletes(&entries, &mut actions);
         let mut in_the_way = Vec::new();
         for action in actions {
             let entry = &entries[action.entry];
-            if self.busy.clashes_with(&entry.path) {
-                // The next plan will know both.
-                continue;
-            }
             let since = self.since[&entry.path];
             if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
                 let count = in_the_way.len();
@@ -185,6 +194,7 @@ impl Scheduler {
     pub fn stopped(&mut self, task: &Task, has_succeeded: bool) {
         let Some(started) = self.started.get_mut(&task.entry.path) else { return };
         started.is_running = false;
+        started.has_succeeded = has_succeeded;
         if has_succeeded
             && std::mem::take(&mut started.is_arriving)
             && let Some(count) =
@@ -196,7 +206,11 @@ impl Scheduler {
 
     /// Notes that a task's result is recorded. Both sides must be read again before its paths are planned.
     pub fn recorded(&mut self, task: &Task) {
-        self.started.remove(&task.entry.path);
+        if let Some(started) = self.started.remove(&task.entry.path)
+            && is_download(started.step, started.phase)
+        {
+            self.end_download(&task.entry.path, started.has_succeeded);
+        }
         if matches!(task.step, Step::MoveFolder { .. } | Step::RenameFolder { .. }) {
             // No plan has had the folder's new files yet, which these deletes may have to wait for.
             self.last.clear();
@@ -234,7 +248,45 @@ impl Scheduler {
         let running = self.started.iter().filter(|(_, task)| task.is_running).map(|(path, _)| path);
         let queued =
             self.first.iter().chain(self.transfers.iter().flatten()).chain(self.last.values().flatten());
-        running.chain(queued.map(|action| &self.entries[action.entry].path))
+        running.chain(queued.chain(self.local_deletes.iter()).map(|action| &self.entries[action.entry].path))
+    }
+
+    /// Takes the local deletes that wait for downloads out of `actions`.
+    fn queue_local_deletes(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
+        self.failed_downloads.retain(|path| self.since.contains_key(path));
+        self.old_names = take_renames(entries, actions);
+        let planned = actions.iter().map(|action| (&entries[action.entry].path, action.step, action.phase));
+        let started = self.started.iter().map(|(path, task)| (path, task.step, task.phase));
+        let mut lacks_downloads = false;
+        for (path, step, phase) in planned.chain(started) {
+            // Only a later plan has the downloads that follow from these.
+            lacks_downloads |=
+                matches!(step, Step::KeepBoth | Step::SplitConflicts | Step::RenameFolder { .. });
+            if is_download(step, phase) {
+                self.local_deletes.add_download(self.since[path]);
+            }
+        }
+        for action in actions.extract_if(.., |action| action.phase.awaits_downloads()) {
+            let path = &entries[action.entry].path;
+            if lacks_downloads {
+                self.since.remove(path);
+            } else {
+                self.local_deletes.push(self.since[path], action);
+            }
+        }
+    }
+
+    /// After its first failure, a download goes on holding deletes. Otherwise its next attempt counts as a new download.
+    fn end_download(&mut self, path: &str, has_succeeded: bool) {
+        let Some(&round) = self.since.get(path) else { return };
+        self.local_deletes.end_download(round);
+        let has_failed_before = self.failed_downloads.remove(path) && !Bug::FailureHoldsDeletes.is_planted();
+        if has_succeeded || has_failed_before {
+            self.since.remove(path);
+        } else {
+            self.failed_downloads.insert(path.to_owned());
+            self.local_deletes.postpone(round);
+        }
     }
 
     fn clear_queue(&mut self) {
@@ -242,6 +294,7 @@ impl Scheduler {
         self.transfers = Default::default();
         self.last.clear();
         self.arriving.clear();
+        self.local_deletes = DeleteQueue::default();
     }
 
     /// The weight that a lane may start. It waits until it is half empty, so that many small tasks share one commit.
@@ -267,7 +320,14 @@ impl Scheduler {
         if let Some(next) = self.first.front() {
             return if self.has_started(|phase| phase < next.phase) { None } else { self.first.pop_front() };
         }
-        let is_prepared = !self.has_started(|phase| phase < Phase::Transfer) && self.busy.trees.is_empty();
+        if self.has_started(|phase| phase < Phase::Transfer) {
+            return None;
+        }
+        let are_local_files_gone = !self.has_started(|phase| phase == Phase::Trash);
+        if let Some(action) = self.local_deletes.pop(are_local_files_gone) {
+            return Some(action);
+        }
+        let is_prepared = self.busy.trees.is_empty();
         let are_files_gone = !self.has_started(|phase| phase == Phase::Discard);
         let may_start =
             |action: &mut Action| is_prepared && (action.phase == Phase::Discard || are_files_gone);
@@ -290,12 +350,17 @@ impl Scheduler {
     }
 
     fn take(&mut self, action: Action) -> Task {
-        let task = Task::new(&self.entries, action);
+        let mut task = Task::new(&self.entries, action);
+        if let Some(old) = self.old_names.remove(&action.entry) {
+            task = task.taking(&self.entries[old]);
+        }
         let started = StartedTask {
+            step: action.step,
             phase: action.phase,
             lane: lane(&task.entry, action),
             weight: self.weight(action),
             is_running: true,
+            has_succeeded: false,
             is_arriving: is_arrival(&task.entry, action.step),
             moves_since: matches!(action.step, Step::MoveFolder { .. }).then_some(self.round),
             moved_folder_ids: task.moved_folder_ids(),
@@ -335,6 +400,11 @@ fn lane(entry: &Entry, action: Action) -> usize {
 
 fn is_edit(entry: &Entry, step: Step) -> bool {
     step == Step::Upload && entry.remote.is_some()
+}
+
+/// Whether a step brings a file to the disk.
+fn is_download(step: Step, phase: Phase) -> bool {
+    step == Step::Download && phase == Phase::Transfer
 }
 
 /// Whether a step brings a file to the store.

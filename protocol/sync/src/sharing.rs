@@ -1,7 +1,8 @@
 //! Asks before a local change ends a shared folder, or gives its members the files of another folder.
 //!
 //! Invariant: a shared folder's base keeps the id of the local folder that was synchronized, until the user accepts another
-//! one or that proves to be an unchanged copy.
+//! one or that proves to be an unchanged copy. A [namesake](namesakes) and its files get no bases until then, so the user can
+//! also rename or delete them without any effect on the store.
 
 use std::collections::BTreeSet;
 
@@ -41,24 +42,39 @@ impl SharingHold {
                 hold.add(entries, at, &changes);
             }
         }
+        for at in namesakes(entries, moves) {
+            hold.add_namesake(entries, at, folder);
+        }
         hold
     }
 
     /// Takes the steps that wait out of `actions`. A `mass_deletion` becomes part of the question, so one answer does for both.
     pub fn ask(mut self, actions: &mut Vec<Action>, mass_deletion: Option<Question>) -> Option<Question> {
-        if self.asked.is_empty() {
-            return mass_deletion;
-        }
         actions.retain(|action| {
             let source = action.step.source().unwrap_or(action.entry);
             !self.waiting.contains(&action.entry) && !self.waiting.contains(&source)
         });
+        if self.asked.is_empty() {
+            return mass_deletion;
+        }
         let mut pause = Pause::SharedFolder { local: 0, remote: 0 };
         if let Some(Question { pause: Pause::MassDeletion { local, remote }, held }) = mass_deletion {
             pause = Pause::SharedFolder { local, remote };
             self.asked.extend(held);
         }
         Some(Question { pause, held: self.asked.into_iter().collect() })
+    }
+
+    /// While its files are still being read, it waits without a question.
+    fn add_namesake(&mut self, entries: &[Entry], namesake: usize, folder: &Folder<'_>) {
+        let inside = within(entries, namesake);
+        let unsent: Vec<usize> = inside.clone().filter(|at| entries[*at].is_unsent()).collect();
+        let has_unreadable = folder.unsent.iter().any(|file| file.path.starts_with(&entries[namesake].path));
+        if !unsent.is_empty() || has_unreadable {
+            self.asked.insert(namesake);
+            self.asked.extend(unsent);
+        }
+        self.waiting.extend(inside);
     }
 
     fn add(&mut self, entries: &[Entry], shared: usize, changes: &[&Action]) {
@@ -91,6 +107,13 @@ pub fn changed_folders(entries: &[Entry], folder: &Folder<'_>, moves: &Moves) ->
         is_replaced(entry, moves) || has_only_other_files(entries, *at, folder)
     };
     moves.shared.iter().filter_map(|path| find(entries, path)).filter(is_changed).collect()
+}
+
+/// The indexes of the local folders that have the names of shared ones and were never synchronized, as in a first sync. A client
+/// [accepts](Entry::accept_namesake) one without a question if it has read all its files, and the store has them.
+pub fn namesakes(entries: &[Entry], moves: &Moves) -> Vec<usize> {
+    let is_namesake = |at: &usize| entries[*at].is_new_on_disk() && !Bug::MergesNamesake.is_planted();
+    moves.shared.iter().filter_map(|path| find(entries, path)).filter(is_namesake).collect()
 }
 
 /// The indexes of the shared folders that were replaced by folders with the same contents, as a restore of the disk does.

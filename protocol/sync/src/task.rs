@@ -22,7 +22,7 @@ pub struct Task {
     pub step: Step,
     /// The path to do it to. For a move, this is the new name.
     pub entry: Entry,
-    /// The old name of a move.
+    /// The old name of a move. For a download, it is a local file with the same content that is due to be deleted.
     pub from: Option<Entry>,
     pub phase: Phase,
     /// As [`Action::is_loss`].
@@ -55,6 +55,11 @@ impl Task {
         }
         let Action { step, phase, is_loss, is_deletion, .. } = action;
         Self { step, entry, from, phase, is_loss, is_deletion, heirs, vacated }
+    }
+
+    /// The same download, which may take the local file `old`.
+    pub(crate) fn taking(self, old: &Entry) -> Self {
+        Self { from: Some(old.clone()), vacated: vec![old.clone()], ..self }
     }
 
     /// The paths that it changes. A folder's move also changes everything inside them.
@@ -98,8 +103,10 @@ impl Task {
     /// Notes the step. This must be durable before the step is taken.
     pub fn begin<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.begin(self.step))?;
-        let ending =
-            if let Step::RenameFolder { .. } = self.step { Step::DeleteLocal } else { Step::DeleteRemote };
+        let ending = match self.step {
+            Step::RenameFolder { .. } | Step::Download => Step::DeleteLocal,
+            _ => Step::DeleteRemote,
+        };
         for old in &self.vacated {
             entries.update(&old.path, |entry| entry.begin(ending))?;
         }
@@ -110,14 +117,20 @@ impl Task {
 
     /// Records the step's result. What it changed on the disk must be durable before this is.
     pub fn finish<E: Entries>(&self, entries: &mut E, outcome: Outcome) -> Result<(), E::Error> {
+        let keeps_old_name = self.step == Step::Download && !matches!(outcome, Outcome::Renamed(_));
         entries.update(&self.entry.path, |entry| entry.conclude(&self.entry, outcome))?;
+        if keeps_old_name {
+            return Ok(());
+        }
         self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::confirm_moved_base))?;
         self.vacated.iter().try_for_each(|old| entries.update(&old.path, |entry| entry.finish(Outcome::Gone)))
     }
 
     /// Undoes [`Task::begin`] for a step that certainly had no effect.
     pub fn withdraw<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
-        for planned in [&self.entry].into_iter().chain(&self.vacated) {
+        // A download may have failed after it took the old file.
+        let vacated = if self.step == Step::Download { &[] } else { self.vacated.as_slice() };
+        for planned in [&self.entry].into_iter().chain(vacated) {
             entries.update(&planned.path, |entry| entry.withdraw(planned))?;
         }
         self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::disinherit))

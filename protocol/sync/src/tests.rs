@@ -3,6 +3,7 @@
 mod client;
 mod disk;
 mod lanes;
+mod local_deletes;
 mod quota;
 mod renames;
 mod room;
@@ -76,6 +77,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         moving: &NO_IDS,
         unsent: &[],
         full_quotas: None,
+        disk_room: u64::MAX,
         running: &[],
         names_left: &|_| 0,
         departure: Departure::Ordinary,
@@ -99,32 +101,35 @@ fn the_simulation_finds_each_planted_bug() {
     for (bug, scenario, known, violation) in [
         (Bug::Unconditional, ManyWriters, 29, Lost),
         (Bug::DeleteWins, ManyWriters, 5, Lost),
-        (Bug::AbsenceIsDeletion, RestoredStore, 6, RemovedByRestore),
+        (Bug::AbsenceIsDeletion, RestoredStore, 7, RemovedByRestore),
         (Bug::TrustsReceipt, RestoredStore, 26, RemovedByRestore),
-        (Bug::ForgetsSent, OneWriter, 64, Conflict),
-        (Bug::ForgetsFetched, OneWriter, 116, Conflict),
-        (Bug::KeepsSent, OneWriter, 400, Resurrected),
+        (Bug::ForgetsSent, OneWriter, 66, Conflict),
+        (Bug::ForgetsFetched, OneWriter, 119, Conflict),
+        (Bug::KeepsSent, OneWriter, 965, Resurrected),
         (Bug::ForgetsBase, OneWriter, 12, Resurrected),
         (Bug::SendsOpenFiles, ManyWriters, 1, HalfWritten),
         (Bug::SkipsFlush, OneWriter, 0, Lost),
         (Bug::TrustsCopiedState, RestoredClients, 7, RemovedByRestore),
         (Bug::DropsLateWrites, ManyWriters, 1, Lost),
         (Bug::KeepsOnlyHeldFiles, RestoredStore, 2, Lost),
-        (Bug::EntersNestedFolder, ManyWriters, 9, Lost),
+        (Bug::EntersNestedFolder, ManyWriters, 12, Lost),
         (Bug::OneLane, RestoredClients, 79, HeldUp),
-        (Bug::QuestionHoldsAll, OneWriter, 24, HeldUp),
-        (Bug::MoveHoldsSaves, ManyWriters, 37, HeldUp),
-        (Bug::IgnoresMoves, RestoredClients, 7, LeftBehind),
-        (Bug::LeavesSavesBehind, RestoredClients, 7, LeftBehind),
-        (Bug::IgnoresFolderIds, OneWriter, 0, NotMovedWhole),
+        (Bug::QuestionHoldsAll, OneWriter, 28, HeldUp),
+        (Bug::MoveHoldsSaves, ManyWriters, 39, HeldUp),
+        (Bug::IgnoresMoves, RestoredClients, 16, LeftBehind),
+        (Bug::LeavesSavesBehind, RestoredClients, 16, LeftBehind),
+        (Bug::IgnoresFolderIds, OneWriter, 9, NotMovedWhole),
         (Bug::SplitsFailedMove, ManyWriters, 13, SharingChanged),
-        (Bug::EndsSharing, OneWriter, 12, SharingChanged),
-        (Bug::FillsReplacedFolder, OneWriter, 24, SharingChanged),
+        (Bug::EndsSharing, OneWriter, 24, SharingChanged),
+        (Bug::FillsReplacedFolder, OneWriter, 42, SharingChanged),
         (Bug::StoresOwnFolders, OneWriter, 48, Resurrected),
-        (Bug::DeletesMakeNoRoom, OneWriter, 4, StuckAtQuota),
-        (Bug::ReleasesPredecessor, OneWriter, 4, DeletedEarly),
-        (Bug::DeletesBeforeSuccessor, RestoredStore, 6, DeletedEarly),
-        (Bug::SkipsUnsentFiles, RestoredClients, 27, FalselyUpToDate),
+        (Bug::DeletesMakeNoRoom, OneWriter, 80, StuckAtQuota),
+        (Bug::ReleasesPredecessor, OneWriter, 31, DeletedEarly),
+        (Bug::DeletesBeforeSuccessor, RestoredStore, 21, DeletedEarly),
+        (Bug::DeletesBeforeDownloads, OneWriter, 1, DeletedEarly),
+        (Bug::FailureHoldsDeletes, OneWriter, 25, HeldUp),
+        (Bug::MergesNamesake, OneWriter, 12, SharingChanged),
+        (Bug::SkipsUnsentFiles, RestoredClients, 60, FalselyUpToDate),
     ] {
         PLANTED.set(Some(bug));
         let seed = find_seed(bug, known, 5_000, |seed| {

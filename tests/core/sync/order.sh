@@ -54,6 +54,24 @@ holds b/www/key secret
 rm -r b/app b/www/key
 ok "another machine's delete or rename lets no excluded file through"
 
+mkdir a/loose
+echo object >a/loose/object
+echo letter >a/draft
+once a b
+inode=$(stat --format %i b/draft)
+rm -r a/loose
+mv a/draft a/letter
+head -c 3M /dev/urandom >a/pack
+once a
+follow b --bwlimit 4K
+eventually holds b/letter letter
+[ "$(stat --format %i b/letter)" = "$inode" ]
+unfollow b
+holds b/loose/object object
+once b
+agree a b
+ok 'a file leaves the disk only after the downloads of its round, and a renamed one is not fetched'
+
 head -c 40M /dev/urandom >a/large
 follow a --bwlimit 100K
 eventually says a large

@@ -98,3 +98,21 @@ once whole
 is_stored home/late saved
 [ ! -e whole/ours ]
 ok "a local folder that has a shared folder's new name makes way, and is not merged with it"
+
+store=kepler:anna
+for machine in renames merges; do
+  mkdir -p $machine/trip
+  echo private >$machine/trip/$machine
+  refuses 'the members of the shared folder trip/ would get' once $machine
+  ben refuses 'there is no' kepler cat anna/trip/$machine
+done
+kepler sync --resume keep renames
+kepler sync --resume apply merges
+once merges renames
+holds renames/trip*conflict*/renames private
+[ "$(ben kepler ls anna/trip | xargs)" = 'anna/trip/merges anna/trip/photo anna/trip/surprise' ]
+mkdir copy
+cp -r merges/trip copy
+once copy
+agree copy renames
+ok "a first sync asks before it gives files to a shared folder's members, and not about a copy"

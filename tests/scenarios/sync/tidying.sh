@@ -15,7 +15,8 @@ sees() {
 answer() { kepler sync --resume "$1" "$2" && once "$2"; }
 
 ben once b
-mkdir -p a/shared/photos
+once a
+mkdir a/shared/photos
 seq 20 | split --lines 1 - a/shared/photos/
 touch --date 2017-07-14 a/shared/photos/*
 once a
@@ -99,10 +100,12 @@ kepler access anna/club/ --write ben
 mkdir -p {a,first}/anna/club
 echo 6 >a/anna/club/diary
 echo 7 >first/anna/club/plan
-once first a
+refuses 'the shared folder anna/club/' once first
+answer apply first
+once a
 ben sees anna/ 'club/list club/plan'
 holds a/anna/club\ \(conflict*/diary 6
-ok 'only a first sync merges a local folder into one that was shared meanwhile'
+ok 'only a first sync offers to merge a local folder into one that was shared meanwhile'
 
 printf '/club/own/\n*.env\n' >a/anna/.keplerignore
 echo /anna/club/mine >b/.keplerignore

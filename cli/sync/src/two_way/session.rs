@@ -490,6 +490,11 @@ impl<'a> Session<'a> {
             moving: &moving,
             unsent: &unsent,
             full_quotas: full_quotas.as_ref(),
+            disk_room: if has_deletions {
+                Trash::new(&self.folder.home, state).disk_room()?
+            } else {
+                u64::MAX
+            },
             running: &running,
             departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
@@ -750,7 +755,8 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Holds back the steps in a folder whose ignore file is about to arrive, since its rules may exclude them.
+/// Holds back the steps in a folder whose ignore file is about to arrive, since its rules may exclude them. The local
+/// deletes wait too, since those steps may bring their replacements.
 fn await_ignore_files(entries: &[Entry], actions: &mut Vec<Action>, running: &[Entry]) {
     let arrives =
         |action: &&Action| matches!(action.step, Step::Download | Step::KeepBoth | Step::CheckHistory);
@@ -760,6 +766,7 @@ fn await_ignore_files(entries: &[Entry], actions: &mut Vec<Action>, running: &[E
     if folders.is_empty() {
         return;
     }
+    actions.retain(|action| !action.phase.awaits_downloads());
     actions.retain(|action| {
         let path = &entries[action.entry].path;
         let mut above = crate::focus::lineage(path).filter(|part| part != path).chain([""]);

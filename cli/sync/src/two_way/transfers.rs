@@ -311,7 +311,7 @@ async fn perform(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Result<Op
         Step::Revive => sender.revive(entry).await?,
         Step::DeleteRemote => sender.delete(entry).await?,
         Step::KeepBoth => receiver.keep_both(entry).await?,
-        Step::Download => receiver.download(entry).await?,
+        Step::Download => receiver.download(entry, task.from.as_ref()).await?,
         Step::SetMode => receiver.set_mode(entry)?,
         Step::RenameFolder { .. } => receiver.rename_folder(from, entry)?,
         Step::DeleteLocal => return receiver.delete(entry).await,

@@ -483,12 +483,18 @@ impl Client {
             }
             Step::Download if self.disk.has_twin(path) || self.disk.is_blocked(path) => None,
             Step::Download if is_current || entry.local.is_none() => {
-                let content = entry.remote_content()?;
+                let content = entry.remote_content().filter(|it| store.damaged.as_ref() != Some(*it))?;
+                let is_renamed = task.from.is_some()
+                    && self.disk.get(&from.path) == Some(content)
+                    && store.head(&from.path) == from.remote;
+                if is_renamed {
+                    self.disk.names.remove(&from.path);
+                }
                 let old = self.disk.put(path, content.clone());
                 self.disk.trash.extend(old.map(|old| (old.clone(), old)));
                 self.disk.unflushed.insert(content.clone());
                 self.flush(Some(content));
-                self.disk.local(path).map(Outcome::Applied)
+                self.disk.local(path).map(if is_renamed { Outcome::Renamed } else { Outcome::Applied })
             }
             Step::DeleteLocal
                 if self.disk.names.keys().any(|name| parents(name).any(|folder| folder == path)) =>

@@ -31,6 +31,8 @@ pub struct Store {
     pub protected_history: u64,
     /// Whether a quota that no client can see refuses every upload of a file.
     pub is_full: bool,
+    /// A content that no download can fetch.
+    pub damaged: Option<Content>,
     /// The present name of each shared folder, by id.
     pub shared_folders: Vec<String>,
     /// The folder that the clients' user shares with others. Its members follow its move, and end with its marker.

@@ -4,6 +4,7 @@
 
 mod episodes;
 mod full_quota;
+mod leaving;
 mod sharing;
 
 use std::collections::BTreeSet;
@@ -51,7 +52,7 @@ pub enum Violation {
     TooManyRounds,
     /// A client said "up to date", although the store lacks one of its files.
     FalselyUpToDate,
-    /// A file left the store before its successor had arrived.
+    /// A file left the store or a disk before its successor had arrived.
     DeletedEarly,
     /// A folder whose files and protected history fit its quota did not become up to date.
     StuckAtQuota,

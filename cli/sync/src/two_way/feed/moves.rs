@@ -92,7 +92,7 @@ fn known_shares(state: &State) -> Result<Option<BTreeMap<String, Name>>> {
     state.get(SHARED_FOLDERS)
 }
 
-/// No folder is new to a first sync, which merges both sides.
+/// No folder is new to a first sync. Its user may want the merge, so the planner [asks](kepler_sync::namesakes).
 fn note_new_shares(state: &State, prefix: &str, page: &ChangePage, moves: &mut Moves) -> Result<()> {
     let Some(known) = known_shares(state)? else { return Ok(()) };
     let new = page.shared_folders.iter().filter(|(id, _)| !known.contains_key(*id));

@@ -13,6 +13,7 @@ use kepler_requests::Client;
 use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan, local_renames};
 
 use super::locked_folder::Folder;
+use super::shared_folders;
 use crate::ignore_files::{is_ignore_file, is_sidecar};
 use crate::two_way::disk::{DeferredPaths, Scan, UnknownPaths, excluded_files};
 use crate::two_way::feed::{Access, Device, Feed, lost_folders, moves, stored_scope};
@@ -178,6 +179,7 @@ impl<'a> Reader<'a> {
         self.awaits_move = !held.is_empty() || self.moves.has_renames() && !self.moves.running.is_empty();
         let mut found = paths.iter().map(|path| state.entry(path)).collect::<Result<Vec<_>>>()?;
         self.follow_local_renames(&mut found)?;
+        shared_folders::accept_namesakes(state, self, &mut found)?;
         let whole_folders = folders_to_plan(&found, &self.moves);
         self.add_passengers(&mut found, &whole_folders, busy)?;
         for at in kepler_sync::reconcile(&mut found, &self.moves) {

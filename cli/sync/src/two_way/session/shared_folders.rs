@@ -1,7 +1,7 @@
-//! Prepares the entries by which the planner tells whether a shared folder was replaced on the disk.
+//! Prepares the entries by which the planner tells whether a shared folder was replaced on the disk, or has a namesake there.
 
 use anyhow::Result;
-use kepler_sync::{Entry, Moves, unchanged_copies};
+use kepler_sync::{Entry, Moves, namesakes, unchanged_copies};
 
 use super::reader::Reader;
 use crate::two_way::state::State;
@@ -10,11 +10,23 @@ use crate::two_way::state::State;
 pub fn adopt_copies(state: &State, reader: &Reader<'_>, entries: &mut [Entry]) -> Result<()> {
     for at in unchanged_copies(entries, &reader.moves) {
         let folder = &mut entries[at];
-        let mut unread = reader.waiting.files().chain(reader.unknown.unreadable.keys());
-        let is_read = !unread.any(|path| path.starts_with(&folder.path));
-        if is_read && state.synchronized_names(&folder.path)? > 1 {
+        if is_read(reader, &folder.path) && state.synchronized_names(&folder.path)? > 1 {
             folder.adopt_local_folder();
             state.update(&folder.path, Entry::adopt_local_folder)?;
+        }
+    }
+    Ok(())
+}
+
+/// Accepts the namesakes of shared folders that would give their members nothing new, or that were merged before.
+pub fn accept_namesakes(state: &State, reader: &Reader<'_>, entries: &mut [Entry]) -> Result<()> {
+    for at in namesakes(entries, &reader.moves) {
+        let folder = &entries[at].path;
+        let mut inside = entries[at..].iter().take_while(|entry| entry.path.starts_with(folder));
+        let has_nothing_new = is_read(reader, folder) && !inside.any(Entry::is_unsent);
+        if has_nothing_new || state.synchronized_names(folder)? > 0 {
+            entries[at].accept_namesake();
+            state.put(&entries[at])?;
         }
     }
     Ok(())
@@ -33,4 +45,9 @@ pub fn add_markers(state: &State, moves: &Moves, entries: &mut Vec<Entry>) -> Re
         }
     }
     Ok(())
+}
+
+fn is_read(reader: &Reader<'_>, folder: &str) -> bool {
+    let mut unread = reader.waiting.files().chain(reader.unknown.unreadable.keys());
+    !unread.any(|path| path.starts_with(folder))
 }

@@ -160,6 +160,8 @@ fn describe(
                     "bring all files back and give your folder another name",
                     "carry out these deletions and share your files",
                 )
+            } else if replaced.iter().all(|folder| is_namesake(folder)) {
+                (what, "give your folder another name", "share your files")
             } else {
                 (
                     what,
@@ -183,13 +185,24 @@ fn describe_sharing(removed: &[&Entry], replaced: &[&Entry]) -> Vec<String> {
     if !removed.is_empty() {
         parts.push(format!("{} would be deleted for all members", name_shared_folders(removed)));
     }
+    let (namesakes, replaced): (Vec<&Entry>, Vec<&Entry>) =
+        replaced.iter().partition(|folder| is_namesake(folder));
+    if !namesakes.is_empty() {
+        let folders = name_shared_folders(&namesakes);
+        parts
+            .push(format!("the members of {folders} would get the files that you have here under that name"));
+    }
     if !replaced.is_empty() {
-        let folders = name_shared_folders(replaced);
+        let folders = name_shared_folders(&replaced);
         parts.push(format!(
             "you have replaced {folders}, whose members would get the files that are there now"
         ));
     }
     parts
+}
+
+fn is_namesake(folder: &Entry) -> bool {
+    folder.base_version().is_none()
 }
 
 fn name_shared_folders(folders: &[&Entry]) -> String {

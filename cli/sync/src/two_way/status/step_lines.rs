@@ -16,6 +16,9 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
         Step::Revive => ("remote", "brought back", "in the store"),
         _ => ("local", "fetched", "here"),
     };
+    if let (Outcome::Renamed(_), Some(old)) = (outcome, &task.from) {
+        deleted(&old.path, side, place, report)?;
+    }
     match task.step {
         Step::Revive if matches!(outcome, Outcome::Lost) => {
             report.failed(&anyhow!(
@@ -34,10 +37,7 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             let line = json!({ "type": "written", "side": side, "name": name, "size": size });
             report.done(size, &line, |_| format!("{verb} {}", literal(name)))
         }
-        Step::DeleteRemote | Step::DeleteLocal => {
-            let line = json!({ "type": "deleted", "side": side, "name": name });
-            report.deleted(&line, |_| format!("deleted {} {place}", literal(name)))
-        }
+        Step::DeleteRemote | Step::DeleteLocal => deleted(name, side, place, report),
         Step::Move { .. } | Step::MoveFolder { .. } | Step::RenameFolder { .. } => {
             let from = task.from.as_ref().map_or("", |from| &from.path);
             let line = json!({ "type": "moved", "from": from, "name": name });
@@ -52,6 +52,11 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
         _ if is_conflict(task, outcome) => conflict(name, report),
         Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => Ok(()),
     }
+}
+
+fn deleted(name: &str, side: &str, place: &str, report: &mut Report<'_>) -> Result<()> {
+    let line = json!({ "type": "deleted", "side": side, "name": name });
+    report.deleted(&line, |_| format!("deleted {} {place}", literal(name)))
 }
 
 pub fn conflict(name: &str, report: &mut Report<'_>) -> Result<()> {

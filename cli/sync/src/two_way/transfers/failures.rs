@@ -11,6 +11,7 @@ use kepler_requests::{Cause, Effect, ErrorExt as _};
 use kepler_sync::{Action, Busy, Content, Entry, Step, Task, growth};
 
 use self::room::{Limit, RoomQueue};
+use super::receive::is_full;
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
@@ -35,6 +36,8 @@ struct FailedStep {
     unmoved_folder: Option<String>,
     is_move_over_quota: bool,
     is_name_taken: bool,
+    /// Whether the local disk had no room for it.
+    lacks_disk_room: bool,
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
     awaits_nodes: bool,
@@ -185,8 +188,9 @@ impl Failures {
         }
         let Some(error) = error else {
             self.use_freed_room(task);
-            if matches!(task.step, Step::DeleteLocal | Step::RenameFolder { .. }) {
-                self.by_path.retain(|_, failed| !failed.is_name_taken);
+            let has_taken_old_name = task.step == Step::Download && task.from.is_some();
+            if matches!(task.step, Step::DeleteLocal | Step::RenameFolder { .. }) || has_taken_old_name {
+                self.by_path.retain(|_, failed| !failed.is_name_taken && !failed.lacks_disk_room);
                 self.deleted_at = Some(Instant::now());
             }
             return;
@@ -218,6 +222,7 @@ impl Failures {
             is_move_over_quota: unmoved_folder.is_some() && matches!(Limit::of(error), Some(Limit::Quota(_))),
             unmoved_folder,
             is_name_taken,
+            lacks_disk_room: task.step == Step::Download && is_full(error),
             is_refused: matches!(error.status(), Some(403 | 507)),
             awaits_nodes: lacks_nodes && !matches!(task.step, Step::Download),
             is_due: is_first && may_pass,

@@ -14,7 +14,7 @@ use kepler_local::platform::{files, flush};
 use kepler_local::restore::restore;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
-use kepler_sync::{Content, Entry, Outcome, Remote, Step, transfer_size};
+use kepler_sync::{Content, Entry, Local, Outcome, Remote, Step, transfer_size};
 use kepler_transfer::compare::is_same;
 use kepler_transfer::download::{Manifest, Options, Source};
 use kepler_transfer::look_up;
@@ -37,7 +37,8 @@ pub struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
-    pub async fn download(&self, entry: &Entry) -> Result<Outcome> {
+    /// `old_name` is as [`kepler_sync::Task::from`].
+    pub async fn download(&self, entry: &Entry, old_name: Option<&Entry>) -> Result<Outcome> {
         let remote = entry.remote.as_ref().context("it has no stored version")?;
         if entry.is_folder() {
             let place = self.disk.place(&entry.path)?;
@@ -49,6 +50,10 @@ impl Receiver<'_> {
         if entry.local.is_some() {
             self.confirm(entry).await?;
         }
+        let is_renamed = match old_name {
+            Some(old) => self.trash_for_reuse(old).await?,
+            None => false,
+        };
         let staged = match self.stage(entry, remote).await {
             // A quota does not show in the free space, and other downloads may have taken it.
             Err(error)
@@ -71,7 +76,8 @@ impl Receiver<'_> {
             Some(_) => self.trash.replace(entry, &place, &staged)?,
             None => staged.move_to(&place)?,
         }
-        self.applied(&place, remote, &staged_stamp)
+        let local = self.applied(&place, remote, &staged_stamp)?;
+        Ok(if is_renamed { Outcome::Renamed(local) } else { Outcome::Applied(local) })
     }
 
     pub fn set_mode(&self, entry: &Entry) -> Result<Outcome> {
@@ -126,16 +132,33 @@ impl Receiver<'_> {
         Ok(Outcome::Gone)
     }
 
+    /// Deletes a renamed file, so that its download finds it in the trash. Returns `false` if it stays for a delete of its own,
+    /// which reports what is wrong.
+    async fn trash_for_reuse(&self, old: &Entry) -> Result<bool> {
+        // The trash does not give such a file back.
+        if self.disk.path(&old.path)?.symlink_metadata().is_ok_and(|found| files::has_other_links(&found)) {
+            return Ok(false);
+        }
+        match self.delete(old).await {
+            Ok(_) => Ok(true),
+            Err(error) if Cause::of(&error) == Cause::Unavailable => Err(error),
+            Err(_) => {
+                self.disk.hints.add(&old.path);
+                Ok(false)
+            }
+        }
+    }
+
     fn apply_mode(&self, place: &Place, entry: &Entry, remote: &Remote) -> Result<Outcome> {
         let found = place.metadata()?;
         // The sync has to go on writing into a folder. Its setgid and sticky bits are not stored, and stay.
         let kept = if found.is_dir() { 0o700 | files::mode(&found).unwrap_or_default() & 0o3000 } else { 0 };
         restore(&place.open()?, entry.mode_to_apply().map(|mode| mode | kept), None)?;
-        self.applied(place, remote, &stamp::of(&place.path, &found))
+        self.applied(place, remote, &stamp::of(&place.path, &found)).map(Outcome::Applied)
     }
 
     /// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.
-    fn applied(&self, place: &Place, remote: &Remote, before: &str) -> Result<Outcome> {
+    fn applied(&self, place: &Place, remote: &Remote, before: &str) -> Result<Local> {
         let found = place.metadata()?;
         let stamp = stamp::of(&place.path, &found);
         let mut local =
@@ -143,7 +166,7 @@ impl Receiver<'_> {
         if !stamp::survived_rename(&found, before) {
             local.stamp.clear();
         }
-        Ok(Outcome::Applied(local))
+        Ok(local)
     }
 
     /// Fails unless a majority has the state that the feed showed.
@@ -247,7 +270,7 @@ fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
     Ok(files::passes_on_group(&folder) && files::take_group(&staged.open()?, &folder)?)
 }
 
-fn is_full(error: &anyhow::Error) -> bool {
+pub fn is_full(error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref().map(io::Error::kind);
     matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }

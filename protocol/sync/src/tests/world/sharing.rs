@@ -67,6 +67,33 @@ impl World {
         }
     }
 
+    /// She sets up a machine that has a copy of one shared file, and a private file, under the shared folder's name. She answers
+    /// only later, or renames her folder instead.
+    pub(super) fn set_up_beside_shared_folder(&mut self) -> Result<(), Violation> {
+        let mut shared = self.share()?;
+        let copy = format!("{SHARED}0");
+        let content = self.clients[0].disk.names[&copy].clone();
+        self.clients[0] = Default::default();
+        self.clients[0].disk.has_ids = self.rng.bool();
+        self.clients[0].disk.put(&copy, content);
+        self.clients[0].is_stalled = true;
+        let private = self.save(&format!("{SHARED}diary"), 1);
+        for _ in 0..3 {
+            self.run_owner_with_crashes();
+            self.check_share(Some(SHARED), &shared)?;
+        }
+        self.clients[0].is_stalled = false;
+        let answer = if self.rng.bool() { Answer::Keep } else { Answer::Apply };
+        if self.rng.u32(..3) == 0 {
+            self.clients[0].disk.rename_folder(SHARED, "mine/");
+        } else if answer == Answer::Apply {
+            shared.insert(private.clone());
+        }
+        self.settle(3, answer)?;
+        ensure(self.stored_files("").contains(&private), Violation::Lost)?;
+        self.check_share(Some(SHARED), &shared)
+    }
+
     /// Makes both folders, and returns the files of the shared one.
     fn share(&mut self) -> Result<BTreeSet<Content>, Violation> {
         self.save(&format!("{PRIVATE}diary"), 1);

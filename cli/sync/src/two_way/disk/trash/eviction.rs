@@ -38,6 +38,12 @@ impl Trash<'_> {
         self.free(client, config, self.state.trashed_bytes()?.saturating_sub(cap)).await.map(drop)
     }
 
+    /// The bytes that downloads may add to the disk, if the trash makes way for them.
+    pub fn disk_room(&self) -> Result<u64> {
+        let Some(free) = files::free_bytes(&self.home.root) else { return Ok(u64::MAX) };
+        Ok(free.saturating_add(self.state.trashed_bytes()?).saturating_sub(RESERVE))
+    }
+
     /// Frees what the disk lacks for a download of `size` bytes.
     pub async fn make_way(&self, client: &Client, config: &Config, size: u64) -> Result<()> {
         let Some(free) = files::free_bytes(&self.home.root) else { return Ok(()) };
