@@ -2,8 +2,8 @@
 //!
 //! A call fails once it has waited for [`CALL_TIMEOUT`] and the cluster has answered no call of this mount in that time.
 //!
-//! The kernel lets only one call at a time change a folder, and queues the others where the mount cannot see them. Their waits would
-//! add up. So calls that arrive right after one has timed out are taken to have been queued behind it, and fail with it.
+//! The mount is then *offline*, as on a laptop away from home: every request fails at once until a probe gets an answer. A file
+//! dialog makes many calls one after the other, and their waits would add up.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -11,15 +11,19 @@ use std::time::Duration;
 
 use anyhow::Result;
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::interrupt::interruptible;
 
 /// How long a call waits for an answer.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the kernel may take to deliver the calls that were queued behind one that timed out.
-const DRAIN: Duration = Duration::from_secs(2);
+/// The pause before each probe. During the first, the kernel delivers the calls that it had queued behind the one that timed out.
+const PROBE_PAUSE: Duration = Duration::from_secs(2);
+
+/// How often a waiting request checks whether the mount has gone offline.
+const RECHECK: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     static CALL: Call;
@@ -35,27 +39,29 @@ pub struct DeadlineError {
 
 /// When the cluster last answered or timed out, shared by all calls of one mount.
 #[derive(Clone, Default)]
-pub struct Deadlines(Arc<Mutex<Contact>>);
+pub struct Deadlines {
+    contact: Arc<Mutex<Contact>>,
+    went_offline: Arc<Notify>,
+}
 
 #[derive(Default)]
 struct Contact {
     answered: Option<Instant>,
-    /// When a call last timed out, unless there has been an answer since.
+    /// When the mount went offline, unless there has been an answer since.
     timed_out: Option<Instant>,
 }
 
 struct Call {
     mount: Deadlines,
     ends: Cell<Instant>,
-    /// Other calls may be queued behind it in the kernel.
-    blocks_others: bool,
+    /// A program waits for it.
+    is_foreground: bool,
 }
 
 impl Deadlines {
     /// Runs a system call that has just arrived.
     pub fn call<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        let was_queued = self.0.lock().timed_out.is_some_and(|at| at.elapsed() < DRAIN);
-        self.run(if was_queued { Duration::ZERO } else { CALL_TIMEOUT }, !was_queued, work)
+        self.run(CALL_TIMEOUT, true, work)
     }
 
     /// Runs work that no program waits for. Its timeout fails no other call.
@@ -63,14 +69,40 @@ impl Deadlines {
         self.run(CALL_TIMEOUT, false, work)
     }
 
+    /// Fails while the mount is offline.
+    pub fn check_online(&self) -> Result<(), DeadlineError> {
+        match self.contact.lock().timed_out {
+            Some(_) => Err(DeadlineError { was_sent: false }),
+            None => Ok(()),
+        }
+    }
+
+    /// As the function [`note_answer`], outside of a call.
+    pub fn note_answer(&self) {
+        *self.contact.lock() = Contact { answered: Some(Instant::now()), timed_out: None };
+    }
+
+    /// Whenever the mount is offline, repeats `probe` until it returns true. It gets a number that changes. Never returns.
+    pub async fn probe_while_offline<F: Future<Output = bool>>(&self, probe: impl Fn(u8) -> F) {
+        for attempt in (0..=u8::MAX).cycle() {
+            while self.check_online().is_ok() {
+                self.went_offline.notified().await;
+            }
+            sleep(PROBE_PAUSE).await;
+            if timeout(CALL_TIMEOUT, probe(attempt)).await == Ok(true) {
+                self.note_answer();
+            }
+        }
+    }
+
     fn run<F: Future>(
         &self,
         timeout: Duration,
-        blocks_others: bool,
+        is_foreground: bool,
         work: F,
     ) -> impl Future<Output = F::Output> + use<F> {
         CALL.scope(
-            Call { mount: self.clone(), ends: Cell::new(Instant::now() + timeout), blocks_others },
+            Call { mount: self.clone(), ends: Cell::new(Instant::now() + timeout), is_foreground },
             work,
         )
     }
@@ -79,8 +111,9 @@ impl Deadlines {
 /// The deadline of the current call; `None` outside of one.
 fn current() -> Option<Instant> {
     let deadline = |call: &Call| {
-        let renewed = call.mount.0.lock().answered.map(|at| at + CALL_TIMEOUT);
-        renewed.into_iter().fold(call.ends.get(), Instant::max)
+        let contact = call.mount.contact.lock();
+        let renewed = contact.answered.map(|at| at + CALL_TIMEOUT);
+        contact.timed_out.unwrap_or_else(|| renewed.into_iter().fold(call.ends.get(), Instant::max))
     };
     CALL.try_with(deadline).ok()
 }
@@ -92,16 +125,16 @@ pub fn has_passed() -> bool {
 
 /// Notes that a majority has answered, which renews the deadlines of all calls.
 pub fn note_answer() {
-    let contact = Contact { answered: Some(Instant::now()), timed_out: None };
-    let _ = CALL.try_with(|call| *call.mount.0.lock() = contact);
+    let _ = CALL.try_with(|call| call.mount.note_answer());
 }
 
 /// Notes that the current call has stopped waiting.
 pub fn note_timeout() {
     let _ = CALL.try_with(|call| {
-        let mut contact = call.mount.0.lock();
-        if call.blocks_others && contact.answered.is_none_or(|at| at.elapsed() >= CALL_TIMEOUT) {
-            contact.timed_out = Some(Instant::now());
+        let mut contact = call.mount.contact.lock();
+        if call.is_foreground && contact.answered.is_none_or(|at| at.elapsed() >= CALL_TIMEOUT) {
+            contact.timed_out.get_or_insert_with(Instant::now);
+            call.mount.went_offline.notify_one();
         }
     });
 }
@@ -113,12 +146,18 @@ pub fn extend(by: Duration) {
     }
 }
 
-/// Runs a request until the deadline of the current call. Up to `transfer` of its time counts as sending its body, not as waiting.
-pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
+/// Fails if the current call has no time left.
+pub fn check() -> Result<(), DeadlineError> {
     if has_passed() {
         note_timeout();
-        return Err(DeadlineError { was_sent: false }.into());
+        return Err(DeadlineError { was_sent: false });
     }
+    Ok(())
+}
+
+/// Runs a request until the deadline of the current call. Up to `transfer` of its time counts as sending its body, not as waiting.
+pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
+    check()?;
     let begun = Instant::now();
     let mut request = std::pin::pin!(request);
     while let Some(deadline) = current().map(|deadline| deadline + transfer) {
@@ -126,7 +165,8 @@ pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T
             note_timeout();
             return Err(DeadlineError { was_sent: true }.into());
         }
-        if let Ok(result) = interruptible(tokio::time::timeout_at(deadline, &mut request)).await? {
+        let until = deadline.min(Instant::now() + RECHECK);
+        if let Ok(result) = interruptible(timeout_at(until, &mut request)).await? {
             extend(begun.elapsed().min(transfer));
             return result;
         }
@@ -151,14 +191,36 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn queued_calls_fail_with_the_first_and_later_ones_wait_again() {
+    async fn after_a_timeout_calls_fail_at_once_until_a_probe_succeeds() {
         let mount = Deadlines::default();
-        mount.run(SHORT, true, hang()).await;
-        let timed_out = mount.0.lock().timed_out.expect("it was noted");
-        assert!(!mount.call(hang()).await, "a queued call sends nothing");
-        assert_eq!(mount.0.lock().timed_out, Some(timed_out), "nor does it fail further calls");
-        mount.0.lock().timed_out = Some(timed_out - DRAIN);
-        assert!(has_time(&mount).await);
+        let is_back = Cell::new(false);
+        let probes = Cell::new(0);
+        let probe = |_| async {
+            probes.set(probes.get() + 1);
+            is_back.get()
+        };
+        let calls = async {
+            sleep(CALL_TIMEOUT).await;
+            assert_eq!(probes.get(), 0, "an idle mount sends none");
+            mount.run(SHORT, true, hang()).await;
+            sleep(10 * CALL_TIMEOUT).await;
+            assert!(!mount.call(hang()).await && !mount.background(hang()).await, "they send nothing");
+            is_back.set(true);
+            sleep(2 * PROBE_PAUSE).await;
+            assert!(has_time(&mount).await);
+        };
+        tokio::select! {
+            () = mount.probe_while_offline(probe) => unreachable!(),
+            () = calls => {}
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn work_that_is_waiting_ends_with_the_first_timeout() {
+        let mount = Deadlines::default();
+        let begun = Instant::now();
+        tokio::join!(mount.background(hang()), mount.call(hang()), mount.run(SHORT, true, hang()));
+        assert!(begun.elapsed() <= SHORT + RECHECK);
     }
 
     #[tokio::test(start_paused = true)]

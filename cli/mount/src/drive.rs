@@ -47,10 +47,10 @@ impl Drive {
     pub fn new(store: Store, reader: Reader, state: PathBuf, owner: (u32, u32)) -> Self {
         Self {
             store,
+            deadlines: reader.deadlines.clone(),
             reader: Arc::new(reader),
             unfinished: UnfinishedFiles::in_state(&state),
             state,
-            deadlines: Deadlines::default(),
             tree: Mutex::new(Tree::new()),
             paths: PathLocks::default(),
             stale_retries: Mutex::new(LruCache::new(MAX_STALE_RETRIES)),

@@ -82,9 +82,7 @@ pub struct Feed {
 
 impl Feed {
     /// Continues where the last mount of this folder ended, and gives `drive` its times.
-    pub fn resume(drive: Arc<Drive>, mut client: Client, options: &Options) -> Self {
-        // A failed long poll must not make the programs' requests fail over to another node.
-        client.nodes = client.nodes.detached();
+    pub fn resume(drive: Arc<Drive>, client: Client, options: &Options) -> Self {
         let file = options.state.join("folder-times.json");
         let saved = state::load::<SavedFeed>(&file).ok().flatten();
         let saved = saved.filter(|saved| saved.top == drive.store.top);
@@ -98,13 +96,18 @@ impl Feed {
         drive.tree.lock().set_folder_times(times);
         Self {
             drive,
-            client,
+            client: detached(client),
             file,
             position,
             is_first_request,
             saved_at: Instant::now(),
             has_unsaved_changes: false,
         }
+    }
+
+    /// Goes on with a new login.
+    pub fn replace_client(&mut self, client: Client) {
+        self.client = detached(client);
     }
 
     /// Reads the changes that are waiting, if a node answers soon, and saves the times.
@@ -172,6 +175,12 @@ impl Feed {
         self.has_unsaved_changes = state::save(&self.file, &saved).is_err();
         self.saved_at = Instant::now();
     }
+}
+
+/// A failed long poll must not make the programs' requests fail over to another node.
+fn detached(mut client: Client) -> Client {
+    client.nodes = client.nodes.detached();
+    client
 }
 
 /// All ancestors of the changed names, each with the time of its latest change. Parents are not enough, because the feed

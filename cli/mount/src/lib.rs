@@ -11,6 +11,7 @@
 //! | `spool`, `ranges`, `state` | unpublished writes on the local disk |
 //! | `reader`, `cache` | reads, read-ahead and the chunk cache |
 //! | `store`, `retry`, `deadline`, `interrupt` | requests to the nodes, and how long a call waits |
+//! | `login` | the client for those requests, which follows a new login |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -27,6 +28,7 @@ mod interrupt;
 mod kernel;
 mod listing;
 mod locks;
+mod login;
 mod names;
 mod numbers;
 mod opened;
@@ -58,6 +60,7 @@ use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::Me;
 use kepler_protocol::api::endpoint::GetMe;
 use kepler_requests::Client;
+use kepler_terminal::output::complain;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -66,6 +69,7 @@ use self::cache::Cache;
 use self::drive::Drive;
 use self::feed::Feed;
 use self::kernel::Kernel;
+use self::login::{CurrentClient, MountLogin};
 use self::reader::Reader;
 pub use self::socket::ask as ask_status;
 use self::spool::Spool;
@@ -80,6 +84,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The time limit for each step of shutdown, such as publishing the remaining files or finishing cache writes.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// In the state folder: the store's folder and the addresses that the pending files are for.
+const SOURCE_FILE: &str = "source.json";
 
 /// How a folder is mounted.
 pub struct Options {
@@ -120,6 +127,11 @@ pub async fn serve(
 ) -> Result<Vec<PendingFile>> {
     let _state_lock = state::lock(&options.state).await?;
     let drive = Arc::new(open(client.clone(), &options).await?);
+    let mut login = MountLogin::new(client.clone(), &options.state);
+    if !options.is_offline {
+        // If this fails, it is repeated while the mount runs.
+        let _ = login.identify().await;
+    }
     // A mount of a past time has no changes to follow.
     let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options));
     if let Some(feed) = &mut feed
@@ -133,8 +145,11 @@ pub async fn serve(
     // Several threads, so that a request that hashes for a long time does not block the others.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
-    let ended = run(&drive, runtime.handle(), at, &options, feed.as_mut(), mounted, stop).await;
+    let following = follow(&drive, &mut login, feed.as_mut());
+    let ended = run(&drive, runtime.handle(), at, &options, following, mounted, stop).await;
     if !options.read_only {
+        // The cluster may be back since the last probe.
+        drive.deadlines.note_answer();
         let last = Arc::clone(&drive);
         let _ = tokio::time::timeout(
             SHUTDOWN_TIMEOUT,
@@ -158,7 +173,7 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
     let reads_by_cid = may_read_by_cid(&client, options).await?;
     let client = client.with_watchdog()?;
-    let file = state.join("source.json");
+    let file = state.join(SOURCE_FILE);
     let nodes = client.nodes.to_string();
     if let Some((folder, before)) = state::load::<(String, String)>(&file)?
         && (folder != *top
@@ -172,12 +187,19 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
         );
     }
     make_private(cache)?;
+    let client = CurrentClient::new(client);
     let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), reads_by_cid);
     let store = Store::new(client, top.clone(), state, options.read_only)?;
     let drive = Drive::new(store, reader, state.clone(), options.owner);
     drive.recover_spools(options.discard)?;
-    state::save(&file, &(top, nodes)).with_context(|| format!("write {}", file.display()))?;
+    save_source(&drive)?;
     Ok(drive)
+}
+
+fn save_source(drive: &Drive) -> Result<()> {
+    let file = drive.state.join(SOURCE_FILE);
+    let source = (&drive.store.top, drive.store.client.get().nodes.to_string());
+    state::save(&file, &source).with_context(|| format!("write {}", file.display()))
 }
 
 /// Whether the key may request chunks by CID. An offline mount uses the result that the previous mount saved.
@@ -197,7 +219,7 @@ async fn run(
     runtime: &Handle,
     at: &Path,
     options: &Options,
-    feed: Option<&mut Feed>,
+    following: impl Future<Output = ()>,
     mounted: impl FnOnce(),
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
@@ -229,6 +251,10 @@ async fn run(
     // This lookup also puts the status file into the kernel's entry cache.
     let device = tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?.dev();
     mounted();
+    let probed = Arc::clone(drive);
+    runtime.spawn(async move {
+        probed.deadlines.probe_while_offline(|attempt| probed.store.answers(attempt)).await
+    });
     if !options.read_only {
         runtime.spawn(retry_and_sweep(Arc::clone(drive)));
     }
@@ -236,12 +262,33 @@ async fn run(
         ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
         () = stop => unmount_own(at, device).await,
         () = socket::serve(listener, drive) => Ok(()),
-        () = follow(feed) => Ok(()),
+        () = following => Ok(()),
+    }
+}
+
+/// Follows the feed, and takes up new logins. Never returns.
+async fn follow(drive: &Drive, login: &mut MountLogin, mut feed: Option<&mut Feed>) {
+    loop {
+        let client = tokio::select! {
+            client = login.renewed() => client,
+            () = follow_feed(feed.as_deref_mut()) => return,
+        };
+        let taken_up = client.with_watchdog().and_then(|watched| {
+            drive.store.client.replace(watched);
+            save_source(drive)
+        });
+        match taken_up {
+            Ok(()) => complain("kepler: continuing with the new login"),
+            Err(error) => complain(&format!("kepler: warning: take up the new login: {error:#}")),
+        }
+        if let Some(feed) = &mut feed {
+            feed.replace_client(client);
+        }
     }
 }
 
 /// Never returns.
-async fn follow(feed: Option<&mut Feed>) {
+async fn follow_feed(feed: Option<&mut Feed>) {
     match feed {
         Some(feed) => feed.follow().await,
         None => std::future::pending().await,
@@ -251,9 +298,12 @@ async fn follow(feed: Option<&mut Feed>) {
 /// Periodically retries unpublished files and deletes strays.
 async fn retry_and_sweep(drive: Arc<Drive>) {
     loop {
-        drive.publish_waiting(false).await;
-        // After a failure the strays stay recorded for the next round.
-        let _ = drive.deadlines.background(drive.store.sweep()).await;
+        // Offline, each attempt would only rewrite the files' records.
+        if drive.deadlines.check_online().is_ok() {
+            drive.publish_waiting(false).await;
+            // After a failure the strays stay recorded for the next round.
+            let _ = drive.deadlines.background(drive.store.sweep()).await;
+        }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

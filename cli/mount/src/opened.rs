@@ -312,6 +312,7 @@ mod tests {
 
     use super::*;
     use crate::cache::Cache;
+    use crate::login::CurrentClient;
     use crate::reader::Reader;
     use crate::spool::tests::entry;
     use crate::store::{Store, StoreItem};
@@ -321,7 +322,7 @@ mod tests {
         let place = tempfile::tempdir()?;
         let silent_node = TcpListener::bind("127.0.0.1:0")?;
         let login = Login { url: format!("http://{}", silent_node.local_addr()?), ..Login::default() };
-        let client = Client::new(&login)?;
+        let client = CurrentClient::new(Client::new(&login)?);
         let store = Store::new(client.clone(), String::new(), place.path(), false)?;
         let reader = Reader::new(client, Cache::new(place.path().to_owned(), 0), false);
         let drive = Drive::new(store, reader, place.path().to_owned(), (0, 0));

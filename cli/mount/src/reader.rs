@@ -16,7 +16,7 @@ use hashlink::LruCache;
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{ErrorExt as _, Failure};
 use kepler_transfer::Remote;
 use kepler_transfer::download::{Leaf, NoManifest, Route, Source};
 use parking_lot::Mutex;
@@ -24,6 +24,8 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::cache::Cache;
+use super::deadline::{self, Deadlines};
+use super::login::CurrentClient;
 use super::retry::Retry;
 use super::store::Entry;
 
@@ -150,7 +152,9 @@ impl Memory {
 }
 
 pub struct Reader {
-    client: Client,
+    client: CurrentClient,
+    /// A fetch has no deadline, since several calls share it and a link may be slow. It only ends when the mount is offline.
+    pub deadlines: Deadlines,
     cache: Cache,
     /// [`Route::Cid`] if the key may ask for chunks by their CIDs.
     route: Route,
@@ -168,7 +172,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(client: Client, cache: Cache, reads_by_cid: bool) -> Self {
+    pub fn new(client: CurrentClient, cache: Cache, reads_by_cid: bool) -> Self {
         let memory = Mutex::new(Memory::new());
         let fetching = Semaphore::new(CONCURRENCY);
         let caching = Arc::new(Semaphore::new(CONCURRENCY));
@@ -176,7 +180,8 @@ impl Reader {
         let last_read = Mutex::new(LruCache::new(MAX_FILES));
         let suspect = Mutex::new(LruCache::new(MAX_FILES));
         let route = if reads_by_cid { Route::Cid } else { Route::Name };
-        Self { client, cache, route, memory, collected, last_read, suspect, fetching, caching }
+        let deadlines = Deadlines::default();
+        Self { client, deadlines, cache, route, memory, collected, last_read, suspect, fetching, caching }
     }
 
     /// Records that the store no longer has this version, so retrying its missing chunks is pointless.
@@ -274,7 +279,11 @@ impl Reader {
 
     /// A chunk or window of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
     async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
-        self.begin(file, key, place).await.map_err(|error| match error.status() {
+        let fetched = self.begin(file, key, place).await;
+        if fetched.as_ref().is_err_and(|error| error.is_outage()) {
+            deadline::note_timeout();
+        }
+        fetched.map_err(|error| match error.status() {
             Some(404) => MissingChunk(format!("{error:#}")).into(),
             _ => anyhow!("{error:#}"),
         })
@@ -332,7 +341,9 @@ impl Reader {
 
     async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         let remote = Remote::listed(file);
-        let source = Source::by(self.route, &self.client, &remote);
+        self.deadlines.check_online()?;
+        let client = self.client.get();
+        let source = Source::by(self.route, &client, &remote);
         let id = match key {
             Key::Chunk(id) => id,
             Key::Window(..) => return self.unverified(file, place).await.map(FetchedBytes::Window),
@@ -360,7 +371,8 @@ impl Reader {
     async fn unverified(&self, file: &FileEntry, range: Range<u64>) -> Result<Bytes> {
         let remote = Remote::listed(file);
         let end = range.end;
-        Source::by(Route::Name, &self.client, &remote).unverified(range, end).await
+        self.deadlines.check_online()?;
+        Source::by(Route::Name, &self.client.get(), &remote).unverified(range, end).await
     }
 }
 
@@ -368,6 +380,7 @@ impl Reader {
 mod tests {
     use kepler_protocol::attributes::Attributes;
     use kepler_protocol::time::UnixMillis;
+    use kepler_requests::Client;
     use kepler_requests::login::Login;
 
     use super::*;
@@ -389,7 +402,11 @@ mod tests {
         let client =
             Client::new(&Login { url: format!("http://{}", node.local_addr()?), ..Login::default() })?;
         let place = tempfile::tempdir()?;
-        let reader = Arc::new(Reader::new(client, Cache::new(place.path().to_owned(), u64::MAX), true));
+        let reader = Arc::new(Reader::new(
+            CurrentClient::new(client),
+            Cache::new(place.path().to_owned(), u64::MAX),
+            true,
+        ));
         let mut files = Vec::new();
         for number in 0..=MAX_FILES {
             let text = format!("file {number}");

@@ -28,8 +28,7 @@ impl Retry {
     /// Waits before the next attempt. Returns `error` if it is permanent or time has run out.
     pub async fn after(&mut self, error: Error) -> Result<()> {
         self.may_have_applied |= effect(&error) != Effect::NotApplied;
-        let is_transient = matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage();
-        if is_transient { self.pause(error).await } else { Err(error) }
+        if is_transient(&error) { self.pause(error).await } else { Err(error) }
     }
 
     /// Like [`Self::after`], for an error that is known to be transient.
@@ -58,6 +57,10 @@ impl Retry {
             }
         }
     }
+}
+
+pub fn is_transient(error: &Error) -> bool {
+    matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage()
 }
 
 /// Whether a failed or timed-out request was applied.

@@ -18,7 +18,7 @@ use kepler_protocol::api::endpoint::{DeleteFile, GetCluster, GetFile, ListQuotas
 use kepler_protocol::api::{Cluster, Durability, FileEntry, Listing, VersionInfo};
 use kepler_protocol::file_meta::{FileMeta, pinned};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::Attempts;
 use parking_lot::Mutex;
 
@@ -26,7 +26,8 @@ use self::own_changes::OwnChanges;
 use self::strays::Strays;
 pub use self::write::{Content, Draft, OriginGone};
 use super::deadline;
-use super::retry::{Retry, errno};
+use super::login::CurrentClient;
+use super::retry::{Retry, errno, is_transient};
 
 const MAX_NAME_BYTES: usize = 1024;
 
@@ -61,7 +62,7 @@ pub fn has_same_bytes(one: &FileEntry, other: &FileEntry) -> bool {
 
 /// The mounted folder in the store. Requests are retried by [`Retry`].
 pub struct Store {
-    pub client: Client,
+    pub client: CurrentClient,
     /// The prefix of all names in the folder.
     pub top: String,
     strays: Strays,
@@ -74,7 +75,7 @@ pub struct Store {
 
 impl Store {
     /// Loads the strays that earlier mounts recorded in the folder `state`.
-    pub fn new(client: Client, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
+    pub fn new(client: CurrentClient, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
         let strays = Strays::load(state.join("strays.json"))?;
         let own_changes = OwnChanges::default();
         Ok(Self { client, top, strays, own_changes, is_read_only, partial_at: Mutex::default() })
@@ -120,11 +121,12 @@ impl Store {
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
     async fn is_head(&self, entry: &FileEntry) -> bool {
+        let client = self.client.get();
         // A mount of a past time never changes.
-        if self.client.as_of.is_some() {
+        if client.as_of.is_some() {
             return true;
         }
-        let head = self.client.head(GetFile::new(entry.name.clone()));
+        let head = client.head(GetFile::new(entry.name.clone()));
         deadline::limit(Duration::ZERO, head).await.is_ok_and(|headers| {
             let says = |header, text: &str| headers.get(header).is_some_and(|said| said == text);
             says("etag", &entry.etag)
@@ -136,13 +138,14 @@ impl Store {
     /// The ETags, by path, of up to `limit` files after `path` in its folder, as [`Store::is_head`] would confirm them.
     /// `None` unless the first node that answers has a complete listing.
     pub async fn etags_after(&self, path: &str, limit: u16) -> Option<HashMap<String, String>> {
+        let client = self.client.get();
         // For a mount of a past time, `is_head` needs no request anyway.
-        if self.client.as_of.is_some() {
+        if client.as_of.is_some() {
             return None;
         }
         let after = self.name(path).ok()?;
         let prefix = after.as_str().strip_suffix(split(path).1)?;
-        let page = self.client.page(prefix, Some("/"), Some(after.as_str()), limit);
+        let page = client.page(prefix, Some("/"), Some(after.as_str()), limit);
         let (page, is_whole) = deadline::limit(Duration::ZERO, page).await.ok()?;
         let files = page.files.into_iter().take(limit.into()).filter(|entry| entry.conflicts == 0);
         let etag =
@@ -154,7 +157,7 @@ impl Store {
     pub async fn has_version(&self, entry: &FileEntry) -> Result<bool> {
         let version = Some(entry.etag.trim_matches('"').to_owned());
         let request = GetFile { version, ..GetFile::new(entry.name.clone()) };
-        let ask = || self.client.head(request.clone());
+        let ask = || async { self.client.get().head(request.clone()).await };
         match Retry::default().ask(ask).await {
             Err(error) if error.status() == Some(404) => Ok(false),
             answer => answer.map(|_| true),
@@ -163,7 +166,8 @@ impl Store {
 
     /// Whether a version was replaced, moved or deleted.
     pub async fn has_ended(&self, entry: &FileEntry) -> Result<bool> {
-        let head = Retry::default().ask(|| kepler_transfer::head_of(&self.client, &entry.name)).await?;
+        let ask = || async { kepler_transfer::head_of(&self.client.get(), &entry.name).await };
+        let head = Retry::default().ask(ask).await?;
         Ok(head.and_then(|head| head.version).is_none_or(|version| version != entry.etag.trim_matches('"')))
     }
 
@@ -171,6 +175,14 @@ impl Store {
     pub async fn list(&self, path: &str, after: Option<&str>) -> Result<Listing, Errno> {
         let prefix = if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() };
         self.page(&prefix, Some("/"), after, PAGE_NAMES).await.map_err(errno)
+    }
+
+    /// Whether a lookup gets an answer or a refusal. Each `attempt` asks for another name, since only some may lack a majority.
+    pub async fn answers(&self, attempt: u8) -> bool {
+        match self.best_listing(&format!("{}{attempt}", self.top), Some("/"), None, 1).await {
+            Ok(_) => true,
+            Err(error) => !is_transient(&error),
+        }
     }
 
     /// The head of a name, if there is one.
@@ -192,8 +204,7 @@ impl Store {
         limit: u16,
     ) -> Result<Listing> {
         let ask = || async {
-            let page =
-                self.best_listing(prefix, || self.client.page(prefix, delimiter, after, limit)).await?;
+            let page = self.best_listing(prefix, delimiter, after, limit).await?;
             let mut is_changed = false;
             for entry in page.files.iter().filter(|entry| self.strays.is_expected(&entry.name)) {
                 is_changed |= self.delete_strays(entry).await?;
@@ -205,11 +216,16 @@ impl Store {
 
     /// Prefers a node with a complete listing, then one that reaches a majority for the name `prefix`. A read-only mount
     /// falls back to any node.
-    async fn best_listing<F>(&self, prefix: &str, list: impl Fn() -> F) -> Result<Listing>
-    where
-        F: Future<Output = Result<(Listing, bool)>>,
-    {
-        let nodes = &self.client.nodes;
+    async fn best_listing(
+        &self,
+        prefix: &str,
+        delimiter: Option<&str>,
+        after: Option<&str>,
+        limit: u16,
+    ) -> Result<Listing> {
+        let client = self.client.get();
+        let nodes = &client.nodes;
+        let list = || client.page(prefix, delimiter, after, limit);
         if self.partial_at.lock().is_none_or(|at| at.elapsed() > PARTIAL_FOR) {
             for _ in 0..nodes.count() {
                 if let (page, true) = list().await? {
@@ -235,7 +251,7 @@ impl Store {
     async fn has_majority(&self, name: &str) -> Result<bool> {
         // The store's root has no name, but any name shows whether the node is partitioned.
         let name: Name = if name.is_empty() { "top" } else { name }.parse()?;
-        Ok(match self.client.head(GetFile::new(name)).await {
+        Ok(match self.client.get().head(GetFile::new(name)).await {
             Ok(headers) => headers.get("kepler-consistency").is_some_and(|said| said == "majority"),
             Err(error) => error.status() == Some(404),
         })
@@ -243,7 +259,7 @@ impl Store {
 
     /// The live versions of a name, the head first.
     async fn versions(&self, name: &Name) -> Result<Vec<VersionInfo>> {
-        match self.client.call(StatFile { name: name.clone() }).send().await {
+        match self.client.get().call(StatFile { name: name.clone() }).send().await {
             Err(error) if error.status() == Some(404) => Ok(Vec::new()),
             stat => Ok(stat?.versions),
         }
@@ -275,7 +291,7 @@ impl Store {
             version: Some(version.to_owned()),
             durability: Durability::default(),
         };
-        match self.client.call(delete).send().await {
+        match self.client.get().call(delete).send().await {
             Err(error) if error.status() != Some(404) => Err(error),
             _ => Ok(()),
         }
@@ -296,8 +312,8 @@ impl Store {
     /// The total and free bytes of the cluster or of a quota that covers the mount, whichever has the least free. `None` if
     /// the nodes report neither.
     pub async fn space(&self) -> Option<(u64, u64)> {
-        let (cluster, quotas) =
-            tokio::join!(self.client.call(GetCluster).send(), self.client.call(ListQuotas).send());
+        let client = self.client.get();
+        let (cluster, quotas) = tokio::join!(client.call(GetCluster).send(), client.call(ListQuotas).send());
         let disks = cluster.ok().and_then(|Cluster { members, roster, space, .. }| {
             if let Some(space) = space {
                 return Some((space.used.saturating_add(space.free), space.free));

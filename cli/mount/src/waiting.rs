@@ -43,7 +43,7 @@ impl Drive {
         let mut waiting: Vec<_> =
             self.tree.lock().waiting().map(|(_, path, inode)| PendingFile::of(path, inode)).collect();
         waiting.extend(self.unfinished.list());
-        Status { folder: self.store.top.clone(), nodes: self.store.client.nodes.to_string(), waiting }
+        Status { folder: self.store.top.clone(), nodes: self.store.client.get().nodes.to_string(), waiting }
     }
 
     /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an

@@ -10,6 +10,7 @@
 //! | [`watchdog`], [`fitness`] | leaving a node that has stopped responding; finding one that works better |
 //! | [`roaming`], [`local_name`] | following a pinned cluster to other addresses |
 //! | [`spelling`] | the local name as people type it |
+//! | [`renewal`] | taking up a new login; telling the cluster from another server that refuses the old one |
 //! | [`tls`], [`pin`] | which certificates are trusted |
 
 mod answers;
@@ -25,6 +26,7 @@ mod members;
 mod nodes;
 mod past;
 mod pin;
+mod renewal;
 mod roaming;
 mod sending;
 mod spelling;
@@ -50,6 +52,7 @@ pub use self::local_name::resolve_local_name;
 pub use self::members::has_open_gateway;
 use self::nodes::Nodes;
 use self::past::Past;
+pub use self::renewal::{Account, LoginWatch, knows_cluster_id};
 use self::roaming::RoamingState;
 pub use self::tls::peer_certificate;
 use crate::address;
@@ -82,8 +85,8 @@ pub struct Client {
     stranger: Arc<Mutex<Option<String>>>,
     /// The addresses of a saved login that is not used, because others were given.
     unused_login: Option<String>,
-    /// Whether both the addresses and the key come from the saved login.
-    uses_saved_login: bool,
+    /// The saved login as it was read, if both the addresses and the key come from it.
+    saved_login: Option<Arc<Login>>,
     /// See [`Client::with_watchdog`].
     has_watchdog: bool,
     /// When the last search for a better node ended. It is held during a search, so that concurrent requests share one.
@@ -143,7 +146,7 @@ impl Client {
             roaming,
             stranger: Arc::default(),
             unused_login: None,
-            uses_saved_login: false,
+            saved_login: None,
             has_watchdog: false,
             searched: Arc::default(),
             last_local_answer: Arc::default(),
@@ -176,21 +179,8 @@ impl Client {
         let login = Login::choose(given, kept.clone());
         let unused_login =
             kept.filter(|kept| kept.token.is_some() && login.token.is_none()).map(|kept| kept.url);
-        Ok(Self { unused_login, uses_saved_login, ..Self::new(&login)? })
-    }
-
-    /// A client of the saved login, if the user has since accepted a new certificate from one of this client's machines.
-    pub fn renewed(&self) -> Option<Self> {
-        let cluster = self.login.cluster.as_ref().filter(|_| self.uses_saved_login)?;
-        let saved = Login::load(cluster.file.as_ref()?).ok()??;
-        let saved_cluster = saved.cluster.as_ref()?;
-        let is_known = |address: &String| self.login.certificate_at(address).is_some();
-        let shares_a_machine = is_known(&saved.url) || saved_cluster.addresses.iter().any(is_known);
-        if !shares_a_machine || saved_cluster.certificate == cluster.certificate {
-            return None;
-        }
-        let client = Self::choose(LoginOptions::default(), Some(saved)).ok()?;
-        Some(client.warning_on(self.listener.clone()))
+        let saved_login = uses_saved_login.then(|| Arc::new(login.clone()));
+        Ok(Self { unused_login, saved_login, ..Self::new(&login)? })
     }
 
     /// The addresses and credentials in use.

@@ -25,8 +25,8 @@ mod notice;
 pub mod step;
 
 pub use self::client::{
-    Call, Client, Failover, LineReader, Page, SILENCE, ScopedPage, files, has_open_gateway, paged,
-    peer_certificate, resolve_local_name,
+    Account, Call, Client, Failover, LineReader, LoginWatch, Page, SILENCE, ScopedPage, files,
+    has_open_gateway, knows_cluster_id, paged, peer_certificate, resolve_local_name,
 };
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};

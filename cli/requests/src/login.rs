@@ -127,6 +127,21 @@ impl Login {
         plain.any(|url| is_typed(&url) || cluster.is_known_at(&url)).then_some(&cluster.certificate)
     }
 
+    /// Whether the two differ at most in what they have learned of their cluster.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        let certificate = |login: &Self| login.cluster.as_ref().map(|cluster| cluster.certificate.clone());
+        self.url == other.url
+            && self.token == other.token
+            && self.ca_file == other.ca_file
+            && certificate(self) == certificate(other)
+    }
+
+    /// Whether one of the other's addresses is known to lead to this one's cluster.
+    pub(crate) fn shares_a_machine(&self, other: &Self) -> bool {
+        let members = other.cluster.iter().flat_map(|cluster| &cluster.addresses);
+        members.chain([&other.url]).any(|url| self.is_for(url) || self.certificate_at(url).is_some())
+    }
+
     /// What the file holds; `None` where there is none.
     ///
     /// # Errors

@@ -97,7 +97,7 @@ pub async fn login(
         output.note("your second factor was removed when the keys were reset: turn it on again in the web UI, under Account");
     }
     if kept.is_some_and(|kept| kept.token != login.token) {
-        output.note("a sync or mount that is running may keep the earlier login until you restart it");
+        output.note("a running sync or mount takes up this login if it is for the same cluster and user: otherwise restart it");
     }
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))

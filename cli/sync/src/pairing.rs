@@ -11,10 +11,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::platform::flush;
-use kepler_protocol::api::endpoint::GetCluster;
 use kepler_protocol::chunk::{ChunkId, Codec};
+use kepler_requests::Client;
 use kepler_requests::login::user_folder;
-use kepler_requests::{Client, ErrorExt as _};
 
 /// The cluster that a sync started with.
 pub struct ClusterPairing<'a> {
@@ -30,7 +29,7 @@ pub struct ClusterPairing<'a> {
 impl<'a> ClusterPairing<'a> {
     /// Asks which cluster `client` talks to.
     pub async fn new(client: &'a Client, local: &'a Path, prefix: &'a str) -> Result<Self> {
-        let cluster = cluster_id(client).await?;
+        let cluster = client.cluster_id().await?;
         Ok(Self { client, local, prefix, cluster, node: Cell::new(client.nodes.current()) })
     }
 
@@ -59,7 +58,7 @@ impl<'a> ClusterPairing<'a> {
         if self.node.replace(node) == node || self.cluster.is_none() {
             return Ok(());
         }
-        if cluster_id(self.client).await?.is_some_and(|now| self.cluster.as_ref() != Some(&now)) {
+        if self.client.cluster_id().await?.is_some_and(|now| self.cluster.as_ref() != Some(&now)) {
             bail!("{} belongs to a different cluster than the other addresses", self.client.nodes.address());
         }
         Ok(())
@@ -101,13 +100,5 @@ impl<'a> ClusterPairing<'a> {
             &[local.as_os_str().as_encoded_bytes(), b"\0", self.prefix.as_bytes()].concat(),
         );
         Some(user_folder("XDG_STATE_HOME", ".local/state").ok()?.join("sync").join(key.to_string()))
-    }
-}
-
-/// `None` if the node is too old to tell, or the key may not ask.
-pub async fn cluster_id(client: &Client) -> Result<Option<String>> {
-    match client.call(GetCluster).send().await {
-        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(None),
-        cluster => Ok(cluster?.roster.and_then(|roster| roster.cluster_id).map(|id| id.to_string())),
     }
 }

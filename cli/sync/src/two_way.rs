@@ -43,7 +43,6 @@ use super::focus::lineage;
 use crate::exclude::{Filter, Pattern};
 use crate::flags::{Resumption, Sync};
 use crate::ignore_files::IgnoreFiles;
-use crate::pairing::cluster_id;
 
 /// What a folder is synchronized with, and how.
 #[derive(Clone)]
@@ -145,7 +144,7 @@ pub async fn run(
         prefix,
         rules,
         filter: Filter::default(),
-        new_cluster: if sync.new_cluster { cluster_id(client).await? } else { None },
+        new_cluster: if sync.new_cluster { client.cluster_id().await? } else { None },
         durability,
         bwlimit: sync.transfer.bwlimit,
         quiet: sync.quiet,
@@ -160,16 +159,13 @@ pub async fn run(
     let mut client = client.clone();
     let mut has_started_over = false;
     loop {
-        let Err(error) = Box::pin(attempt(&client, output, sync, local, &config)).await else {
+        let Err(error) = Box::pin(attempt(&mut client, output, sync, local, &config)).await else {
             return Ok(());
         };
         if let Some(renamed) = error.downcast_ref::<FolderRenamed>() {
             output.warn(&json!({ "type": "problem", "message": renamed.to_string() }), &renamed.to_string());
             config.renamed_from = Settings::load(&home)?.folder;
             config.prefix.clone_from(&renamed.to);
-        } else if error.is::<watch::LoginRenewed>() {
-            output.note(&error.to_string());
-            client = client.renewed().unwrap_or(client);
         } else if State::is_damage(&error) && !sync.dry_run && !has_started_over {
             drop(origin::start_over(&Home::lock(local)?, "is damaged", output)?);
             has_started_over = true;
@@ -179,7 +175,13 @@ pub async fn run(
     }
 }
 
-async fn attempt(client: &Client, output: &Output, sync: &Sync, local: &Path, config: &Config) -> Result<()> {
+async fn attempt(
+    client: &mut Client,
+    output: &Output,
+    sync: &Sync,
+    local: &Path,
+    config: &Config,
+) -> Result<()> {
     if sync.dry_run {
         dry_run::run(client, output, local, &config.for_folder(local)?).await
     } else if sync.install {

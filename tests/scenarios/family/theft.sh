@@ -192,7 +192,7 @@ ben=$(on 2 sign_in ben | jq --raw-output .token)
 for node in 1 2; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
 laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
 grep -q 'keys were reset' said
-grep -q 'may keep the earlier login' said
+grep -q 'takes up this login' said
 echo text >docs/later
 eventually kepler cat ben/later
 kill "$sync"

@@ -63,7 +63,7 @@ impl Store {
             }
         }
         let delete = DeleteFile { name: name.clone(), version: None, durability: Durability::default() };
-        self.client.call(delete).condition(&condition(Some(head))).send().await
+        self.client.get().call(delete).condition(&condition(Some(head))).send().await
     }
 
     /// Renames a file and returns its new entry.
@@ -96,8 +96,8 @@ impl Store {
                 to: to.clone(),
                 durability: Durability::default(),
             };
-            let call =
-                self.client.call_with(MoveFile::default(), &request).condition(&condition(there.as_ref()));
+            let client = self.client.get();
+            let call = client.call_with(MoveFile::default(), &request).condition(&condition(there.as_ref()));
             match deadline::limit(Duration::ZERO, call.send()).await {
                 Ok(receipt) => {
                     let FileEntry { content_type, attributes, .. } = FileEntry::clone(&here);
@@ -152,9 +152,9 @@ impl Store {
                 }
                 Ok(())
             };
-            self.client.call_with(MoveFolder, &request).for_each(line).await?;
+            self.client.get().call_with(MoveFolder, &request).for_each(line).await?;
             // Without the final line the move is incomplete. A retry resumes it.
-            failed.ok_or_else(|| self.client.silent("it did not finish").into())
+            failed.ok_or_else(|| self.client.get().silent("it did not finish").into())
         };
         let mut retry = Retry::default();
         let failed = loop {

@@ -150,9 +150,15 @@ impl Writer<'_> {
             ..Upload::new(source, name.clone())
         };
         let bar = ProgressBar::hidden();
-        Request { client: &self.store.client, upload: &upload, change: &change, snapshot: None, bar: &bar }
-            .send()
-            .await
+        Request {
+            client: &self.store.client.get(),
+            upload: &upload,
+            change: &change,
+            snapshot: None,
+            bar: &bar,
+        }
+        .send()
+        .await
     }
 
     async fn upload_ranges(&self, write: &Write, file: &Path, ranges: &[Range<u64>]) -> Result<Receipt> {
@@ -165,13 +171,14 @@ impl Writer<'_> {
         );
         if length == size && size >= LARGE {
             // This is a multipart upload, and each part has its own timeout.
+            deadline::check()?;
             return interruptible(Box::pin(upload)).await?;
         }
         deadline::limit(Duration::from_secs(length / MIN_UPLOAD_RATE), upload).await
     }
 
     async fn copy(&self, write: &Write, root: ChunkId) -> Result<Receipt> {
-        let client = &self.store.client;
+        let client = self.store.client.get();
         let request = CopyRequest {
             from: None,
             version: None,
@@ -204,7 +211,8 @@ impl Writer<'_> {
             attributes: write.attributes.clone(),
             durability: Durability::default(),
         };
-        let call = self.store.client.call_with(ComposeFile, &request).condition(&write.condition());
+        let client = self.store.client.get();
+        let call = client.call_with(ComposeFile, &request).condition(&write.condition());
         match deadline::limit(Duration::from_secs(size / MIN_COPY_RATE), call.send()).await {
             // A plain 404 would be mistaken for another client's change of the target.
             Err(error) if error.status() == Some(404) => Err(OriginGone.into()),
@@ -219,7 +227,8 @@ impl Channel for Writer<'_> {
         let sent = match &self.draft.content {
             Content::Empty if name.is_folder() => {
                 let folder = NewFolder { name: name.clone(), attributes: write.attributes.clone() };
-                let call = self.store.client.call_with(CreateFolder, &folder).condition(&write.condition());
+                let client = self.store.client.get();
+                let call = client.call_with(CreateFolder, &folder).condition(&write.condition());
                 deadline::limit(Duration::ZERO, call.send()).await
             }
             Content::Empty => {

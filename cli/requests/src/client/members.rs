@@ -51,9 +51,13 @@ impl Client {
         let others = members.iter().filter(is_usable).map(url).filter(|url| *url != own);
         let urls: Vec<String> = std::iter::once(own.clone()).chain(others).collect();
         match Self::new(&Login { url: urls.join(","), ..self.login.clone() }) {
-            Ok(client) => {
-                Self { as_of: self.as_of, listener: self.listener, unused_login: self.unused_login, ..client }
-            }
+            Ok(client) => Self {
+                as_of: self.as_of,
+                listener: self.listener,
+                unused_login: self.unused_login,
+                saved_login: self.saved_login,
+                ..client
+            },
             Err(_) => self,
         }
     }

@@ -37,7 +37,7 @@ use super::Config;
 use super::disk::{Abilities, Disk, LateWrites, Trash};
 use super::feed::{Announcer, Departures, approvals, moves, protected_folders, quoted};
 use super::status::{
-    self, Condition, Conflicts, FailedFiles, Progress, Sample, Status, question, step_lines,
+    self, Condition, Conflicts, FailedFiles, Progress, Sample, Status, question, refusals, step_lines,
 };
 use super::transfers::{Failures, FinishedTask, Healer, INCOMING, TaskResult, Work, make_way};
 use crate::ignore_files::{self, is_ignore_file};
@@ -128,7 +128,12 @@ impl<'a> Session<'a> {
         report: &mut Report<'_>,
         news: impl Future<Output = ()>,
     ) -> Result<Condition> {
-        let result = Box::pin(self.read_and_work(report, news)).await;
+        let mut result = Box::pin(self.read_and_work(report, news)).await;
+        if let Err(error) = result {
+            let client = self.reader.worker.as_ref().unwrap_or(&self.reader.client);
+            result =
+                Err(self.work.beside(Box::pin(refusals::explain(error, client, &self.folder.home))).await);
+        }
         self.folder.home.check()?;
         let published = self.publish(match &result {
             Ok(condition) => condition.clone(),
@@ -196,6 +201,16 @@ impl<'a> Session<'a> {
     /// The files that were too new at their last scan for their stamps to be trusted.
     pub fn recent_files(&self) -> Result<Vec<String>> {
         Ok(self.folder.state.recent()?.into_iter().filter(|path| !self.reader.unknown.covers(path)).collect())
+    }
+
+    /// A file whose content is only on this machine, if there is one.
+    pub fn unsent_file(&self) -> Result<Option<String>> {
+        for path in self.reader.unsettled()? {
+            if self.folder.state.entry(&path)?.is_unsent() {
+                return Ok(Some(path));
+            }
+        }
+        Ok(self.reader.waiting.files().next().cloned())
     }
 
     /// Has the next round try again what has failed.

@@ -5,12 +5,14 @@
 //! | `question`, `pause` | changes that look like an accident; `--pause` and its end |
 //! | `progress`, `step_lines` | how far the sync has come; the line that it prints for each step |
 //! | `notifications`, `log` | desktop notifications; the log of an installed sync |
+//! | `refusals` | whether a refused login is a reason for a new one |
 
 pub mod log;
 mod notifications;
 pub mod pause;
 mod progress;
 pub mod question;
+pub mod refusals;
 pub mod step_lines;
 
 use std::path::{Path, PathBuf};

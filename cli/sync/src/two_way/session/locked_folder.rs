@@ -9,7 +9,6 @@ use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 use serde_json::json;
 
-use crate::pairing::cluster_id;
 use crate::two_way::Config;
 use crate::two_way::disk::{Disk, Hints, RuleFollower};
 use crate::two_way::feed::{check_is_no_file, set_folder};
@@ -86,8 +85,8 @@ impl Folder {
             check_is_no_file(client, &config.prefix).await?;
             settings.given_folder.clone_from(&config.given_prefix);
         }
-        let cluster = cluster_id(client).await?;
-        if let (Some(before), Some(now)) = (&settings.cluster, &cluster)
+        let account = client.account().await?;
+        if let (Some(before), Some(now)) = (&settings.cluster, &account.cluster)
             && before != now
         {
             bail!(Failure::Usage(format!(
@@ -97,7 +96,8 @@ impl Folder {
                 self.home.root.display()
             )));
         }
-        settings.cluster = settings.cluster.or(cluster);
+        settings.cluster = settings.cluster.or_else(|| account.cluster.clone());
+        settings.account = Some(account);
         settings.set_folder(&config.prefix);
         settings.save(&self.home)?;
         set_folder(&self.state, &config.prefix)

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use kepler_requests::{Cause, Client, ErrorExt as _};
+use kepler_requests::{Cause, Client, ErrorExt as _, LoginWatch};
 use kepler_terminal::output::Output;
 use kepler_terminal::screen::Stream;
 use kepler_terminal::{causes, exit};
@@ -20,7 +20,7 @@ use super::locked_folder::Folder;
 use super::signals::Signals;
 use crate::two_way::Config;
 use crate::two_way::feed::FolderRenamed;
-use crate::two_way::state::{ANSWER, MissingStateError, State};
+use crate::two_way::state::{ANSWER, MissingStateError, Settings, State};
 use crate::two_way::status::{Condition, Notices, PauseError, unless_paused};
 
 /// Between full scans, which find what events missed.
@@ -44,16 +44,20 @@ const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
 /// After this many retries, which take about a minute, the user is notified of a failure of any kind.
 const LASTING_AFTER: u32 = 6;
 
-#[derive(Debug, thiserror::Error)]
-#[error("continuing with the new login")]
-pub struct LoginRenewed;
-
-/// Runs until the key is refused or the program is stopped.
-pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
+/// Runs until the key is refused or the program is stopped. A new login of the same cluster and user replaces `client`.
+pub async fn run(client: &mut Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
     let mut signals = Signals::new()?;
     let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
-        let Err(error) = watch.open_and_follow(client, local, &mut signals).await;
+        let error = match watch.open_and_follow(client, local, &mut signals).await {
+            Ok(renewed) => {
+                output.note("continuing with the new login");
+                *client = renewed;
+                watch.was_unauthorized = false;
+                continue;
+            }
+            Err(error) => error,
+        };
         if !error.is::<MissingStateError>() && !error.is::<PauseError>() {
             return Err(error);
         }
@@ -72,22 +76,31 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
+    /// Returns the client of a new login.
     async fn open_and_follow(
         &mut self,
         client: &Client,
         local: &Path,
         signals: &mut Signals,
-    ) -> Result<Infallible> {
+    ) -> Result<Client> {
         let config = self.config.for_folder(local)?;
         let folder = Folder::open(local, &config, self.output)?;
         let disk = folder.disk();
         let mut session = Session::new(client, &config, &folder, &disk)?;
         let mut notices = Notices::new(&folder.home, &folder.state, self.output);
-        let following = unless_paused(
-            &folder.home,
-            Box::pin(self.follow(client, &folder, &config, &mut session, &mut notices)),
-        );
-        match signals.unless_stopped(following).await.and_then(|ended| ended) {
+        let output = *self.output;
+        let warn = move |text: &str| output.warn(&json!({ "type": "problem", "message": text }), text);
+        let mut logins = LoginWatch::new(client, warn);
+        let account = || Settings::load(&folder.home).ok()?.account;
+        let following = Box::pin(async {
+            let error = tokio::select! {
+                Err(error) = self.follow(&folder, &config, &mut session, &mut notices) => error,
+                renewed = logins.wait(account) => return Ok(renewed),
+            };
+            if error.status() == Some(401) { logins.look(account).await.ok_or(error) } else { Err(error) }
+        });
+        match signals.unless_stopped(unless_paused(&folder.home, following)).await.and_then(|ended| ended) {
+            Ok(Ok(renewed)) => session.stop(&mut self.config.report(self.output)).await.map(|()| renewed),
             Ok(Err(error)) => {
                 notices.finish(&error).await;
                 Err(error)
@@ -98,7 +111,6 @@ impl Watch<'_> {
 
     async fn follow(
         &mut self,
-        client: &Client,
         folder: &Folder,
         config: &Config,
         session: &mut Session<'_>,
@@ -118,9 +130,12 @@ impl Watch<'_> {
             {
                 report.end_quietly();
             }
-            if ended.is_err() && client.renewed().is_some() {
-                session.stop(&mut self.config.report(self.output)).await?;
-                return Err(LoginRenewed.into());
+            notices.conflicts(&mut session.new_conflicts);
+            // If the state cannot be read, the round has failed for that reason too.
+            if let Err(error) = &ended
+                && let Ok(unsent) = session.unsent_file()
+            {
+                notices.after_failure(error, unsent.as_deref(), SystemTime::now().into());
             }
             let Some(condition) = self.judge(session, ended)? else {
                 session.beside(sleep(Backoff::new(TICK, MAX_ROUND_DELAY).delay(failed_rounds))).await;
@@ -129,8 +144,7 @@ impl Watch<'_> {
             };
             failed_rounds = 0;
             timers.set(session)?;
-            let question = session.question().map(str::to_owned);
-            notices.after_round(question.as_deref(), &mut session.new_conflicts);
+            notices.after_round(session.question(), condition != Condition::Working);
             notices.failures(
                 session.failed_files(timers.retries >= LASTING_AFTER),
                 condition != Condition::Working,

@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::replace::{Readers, replace};
-use kepler_requests::Failure;
+use kepler_requests::{Account, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::home::Home;
@@ -33,6 +33,9 @@ pub struct Settings {
     pub former_folders: Vec<String>,
     /// `None` if no node has told.
     pub cluster: Option<String>,
+    /// That of the last login that worked. A running sync takes up only a login with the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<Account>,
     pub rules: Vec<Pattern>,
     /// Kept apart from `rules`, which scripts and installed syncs give again with the old names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -64,6 +67,7 @@ impl Settings {
             settings.given_folder = None;
             settings.former_folders.clear();
             settings.cluster = None;
+            settings.account = None;
         } else if settings.folder.is_none() {
             // Earlier releases kept it only in the database. If that is damaged, opening it for the sync says so.
             let state = State::open(&home.database());

@@ -1,12 +1,16 @@
-//! The desktop notifications of `--watch`: for a question, for files that keep failing, for conflicts, and for what ends the sync.
+//! The desktop notifications of `--watch`: for a question, for files that keep failing or waiting, for conflicts, for a refused
+//! login, and for what ends the sync.
 
 use std::time::{Duration, Instant};
 
 use kepler_local::platform::desktop;
+use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, ErrorExt as _};
 use kepler_terminal::output::{Output, count};
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
+use super::refusals::{OtherServerError, OutdatedLoginError};
 use crate::two_way::state::{Home, State};
 
 /// The key of the lasting problem that was last shown. A sync that is restarted every minute does not show it again.
@@ -20,6 +24,14 @@ const NOTIFIED_FAILURES: &str = "notified_failures";
 
 /// The shortest time between two notifications of failed files.
 const FAILURES_EVERY: Duration = Duration::from_secs(600);
+
+/// The key of the [`Backlog`].
+const BACKLOG: &str = "backlog";
+
+/// The user is notified whenever files have waited for this many more days.
+const BACKLOG_DAYS: u64 = 3;
+
+const DAY_MILLIS: u64 = 86_400_000;
 
 /// The most notifications that are being shown at a time.
 const MAX_SHOWING: usize = 4;
@@ -44,6 +56,29 @@ pub struct FailedFiles {
     pub count: usize,
     /// The path and the reason of one that will not succeed by itself.
     pub lasting: Option<String>,
+}
+
+/// Files that are unsent because rounds fail. It outlasts restarts, and goes by the wall clock, which runs while a laptop sleeps.
+#[derive(Serialize, Deserialize)]
+struct Backlog {
+    since: UnixMillis,
+    /// Its age at the last notification.
+    notified_days: u64,
+}
+
+impl Backlog {
+    /// Its age in days, if a notification is due.
+    fn take_due(&mut self, now: UnixMillis) -> Option<u64> {
+        // The clock may have been set back.
+        self.since = self.since.min(now);
+        let days = (now.0 - self.since.0) / DAY_MILLIS;
+        self.notified_days = self.notified_days.min(days);
+        if days < self.notified_days + BACKLOG_DAYS {
+            return None;
+        }
+        self.notified_days = days;
+        Some(days)
+    }
 }
 
 pub struct Notices<'a> {
@@ -72,11 +107,39 @@ impl<'a> Notices<'a> {
     }
 
     /// Shows what is new after a round that has not failed.
-    pub fn after_round(&mut self, question: Option<&str>, conflicts: &mut Conflicts) {
+    pub fn after_round(&mut self, question: Option<&str>, is_idle: bool) {
         match question {
             Some(question) => self.show_once("Sync needs your answer", question),
             None => self.remember(""),
         }
+        if is_idle {
+            self.forget_backlog();
+        }
+    }
+
+    /// Shows what is new after a round that has failed. `unsent` is one of the files that wait.
+    pub fn after_failure(&mut self, error: &anyhow::Error, unsent: Option<&str>, now: UnixMillis) {
+        if error.is::<OutdatedLoginError>() {
+            self.show_once("Sync needs a new login", &format!("{error:#}"));
+        }
+        let Some(unsent) = unsent else { return self.forget_backlog() };
+        let stored = self.state.get(BACKLOG).ok().flatten();
+        let mut backlog = stored.unwrap_or(Backlog { since: now, notified_days: 0 });
+        let due = backlog.take_due(now);
+        // If this fails, the notification is shown again.
+        let _ = self.state.set(BACKLOG, &backlog);
+        let Some(days) = due else { return };
+        let title = match Cause::of(error) {
+            Cause::Unavailable => "Sync cannot reach your cluster",
+            _ => "Sync keeps failing",
+        };
+        self.show(
+            title,
+            &format!("changes have waited for {days} days, and are only on this machine, such as {unsent}"),
+        );
+    }
+
+    pub fn conflicts(&mut self, conflicts: &mut Conflicts) {
         if conflicts.count > 0 && self.conflicts_shown_at.is_none_or(|at| at.elapsed() >= CONFLICTS_EVERY) {
             let Conflicts { count: number, first } = std::mem::take(conflicts);
             let others =
@@ -111,7 +174,9 @@ impl<'a> Notices<'a> {
 
     /// Shows why the sync ends, if only the user can end that. Waits until all notifications are out.
     pub async fn finish(mut self, error: &anyhow::Error) {
-        let title = if error.status() == Some(401) {
+        let title = if error.is::<OtherServerError>() {
+            (error.status() == Some(401)).then_some("Sync has stopped")
+        } else if error.status() == Some(401) {
             Some("Sync has stopped: its key is no longer valid")
         } else {
             (Cause::of(error) == Cause::Usage).then_some("Sync has stopped")
@@ -120,6 +185,11 @@ impl<'a> Notices<'a> {
             self.show_once(title, &format!("{error:#}"));
         }
         while self.showing.join_next().await.is_some() {}
+    }
+
+    fn forget_backlog(&self) {
+        // If this fails, the next outage is announced early.
+        let _ = self.state.remove(BACKLOG);
     }
 
     fn show_once(&mut self, title: &'static str, text: &str) {
@@ -149,5 +219,19 @@ impl<'a> Notices<'a> {
                 output.note(&format!("warning: no desktop notification was shown: {error}"));
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_is_announced_every_three_days_whatever_the_clock_does() {
+        let day = |number: u64| UnixMillis(number * DAY_MILLIS);
+        let mut backlog = Backlog { since: day(100), notified_days: 0 };
+        assert_eq!(backlog.take_due(UnixMillis(day(103).0 - 1)), None);
+        let due = [103, 103, 105, 108, 10, 13].map(|number| backlog.take_due(day(number)));
+        assert_eq!(due, [Some(3), None, None, Some(8), None, Some(3)]);
     }
 }
