@@ -160,7 +160,7 @@ pub enum Outcome {
     },
     /// The local file now equals the remote one.
     Applied(Local),
-    /// The same, and the download has taken the file from its [old name](crate::Task::from).
+    /// The same, and the download has taken the file from its old name, which is the `from` of its task.
     Renamed(Local),
     /// The local file has the remote bytes, although its CID differs.
     SameBytes,

@@ -37,7 +37,7 @@ pub struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
-    /// `old_name` is as [`kepler_sync::Task::from`].
+    /// `old_name` is a local file with the same content, which is due to be deleted.
     pub async fn download(&self, entry: &Entry, old_name: Option<&Entry>) -> Result<Outcome> {
         let remote = entry.remote.as_ref().context("it has no stored version")?;
         if entry.is_folder() {
