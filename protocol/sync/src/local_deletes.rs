@@ -75,8 +75,13 @@ fn fold(path: &str) -> String {
     path.trim_end_matches('/').to_lowercase()
 }
 
-/// Takes the deletes of renamed files out of `actions`. Returns their entries' indexes, by those of the new names.
-pub fn take_renames(entries: &[Entry], actions: &mut Vec<Action>) -> BTreeMap<usize, usize> {
+/// Takes the deletes of renamed files out of `actions`. Returns their entries' indexes, by those of the new names. A download
+/// that has `failed` takes none, since it may never succeed.
+pub fn take_renames(
+    entries: &[Entry],
+    actions: &mut Vec<Action>,
+    failed: &BTreeSet<String>,
+) -> BTreeMap<usize, usize> {
     let mut leaving = BTreeMap::<_, VecDeque<usize>>::new();
     for action in actions.iter().filter(|action| action.phase == Phase::Trash) {
         if let Some(content @ Content::File { size: 1.., .. }) = entries[action.entry].local_content() {
@@ -87,7 +92,9 @@ pub fn take_renames(entries: &[Entry], actions: &mut Vec<Action>) -> BTreeMap<us
         let twins = leaving.get_mut(entries[action.entry].remote_content()?)?;
         Some((action.entry, twins.pop_front()?))
     };
-    let downloads = actions.iter().filter(|action| action.step == Step::Download);
+    let downloads = actions
+        .iter()
+        .filter(|action| action.step == Step::Download && !failed.contains(&entries[action.entry].path));
     let renames: BTreeMap<usize, usize> = downloads.filter_map(old_name).collect();
     let taken: BTreeSet<usize> = renames.values().copied().collect();
     actions.retain(|action| !taken.contains(&action.entry));

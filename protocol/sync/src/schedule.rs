@@ -254,7 +254,7 @@ impl Scheduler {
     /// Takes the local deletes that wait for downloads out of `actions`.
     fn queue_local_deletes(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
         self.failed_downloads.retain(|path| self.since.contains_key(path));
-        self.old_names = take_renames(entries, actions);
+        self.old_names = take_renames(entries, actions, &self.failed_downloads);
         let planned = actions.iter().map(|action| (&entries[action.entry].path, action.step, action.phase));
         let started = self.started.iter().map(|(path, task)| (path, task.step, task.phase));
         let mut lacks_downloads = false;

@@ -70,6 +70,18 @@ fn a_delete_waits_for_two_attempts_at_a_download() {
 }
 
 #[test]
+fn a_rename_that_keeps_failing_releases_the_old_name() {
+    let mut scheduler = Scheduler::default();
+    for taken in [&["new", "old"][..], &["new"]] {
+        let tasks = start(&mut scheduler, &[("old", 1)], &[("new", 1)]);
+        assert_eq!(paths(&tasks), taken);
+        scheduler.stopped(&tasks[0], false);
+        scheduler.recorded(&tasks[0]);
+    }
+    assert_eq!(paths(&scheduler.start()), ["old"]);
+}
+
+#[test]
 fn a_download_takes_the_renamed_file_or_leaves_its_delete_to_the_next_plan() {
     for (outcome, step) in [
         (Outcome::Renamed(local(&file(1))), None),
