@@ -232,6 +232,18 @@ pub enum Alert {
         #[arg(value_parser = word)]
         id: String,
     },
+    /// Stop announcing that a key deletes or overwrites many files, as a backup program does.
+    Mute {
+        /// The key's id, or root for the API token.
+        #[arg(value_parser = word)]
+        key: String,
+    },
+    /// Announce the mass deletions of a key again.
+    Unmute {
+        /// The key's id, as `kepler alert list` shows it.
+        #[arg(value_parser = word)]
+        key: String,
+    },
 }
 
 #[derive(Args, Debug)]

@@ -3,8 +3,10 @@
 use std::io::IsTerminal as _;
 
 use anyhow::{Result, bail};
-use kepler_protocol::api::endpoint::{AddAlert, AddEmailAlert, ListAlerts, RemoveAlert, TestAlert};
-use kepler_protocol::api::{AlertInfo, Alerts, NewAlert, NewEmailAlert};
+use kepler_protocol::api::endpoint::{
+    AddAlert, AddEmailAlert, ListAlerts, MuteKey, RemoveAlert, TestAlert, UnmuteKey,
+};
+use kepler_protocol::api::{AlertInfo, AlertList, NewAlert, NewEmailAlert};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, period, table};
 use serde_json::json;
@@ -38,18 +40,10 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
                 )
             })
         }
-        Alert::List => {
-            output.print(&client.call(ListAlerts).send().await?, |Alerts { alerts }| match &alerts[..] {
-                [] => NONE.to_owned(),
-                alerts => table(
-                    ["ID", "SERVER", "POSTS"],
-                    alerts.iter().map(|it| [it.id.clone(), it.server.clone(), when(it)]),
-                ),
-            })
-        }
+        Alert::List => output.print(&client.call(ListAlerts).send().await?, listing),
         Alert::Test { id: Some(id) } => test(client, output, &id).await,
         Alert::Test { id: None } => {
-            let Alerts { alerts } = client.call(ListAlerts).send().await?;
+            let AlertList { alerts, .. } = client.call(ListAlerts).send().await?;
             let mut failure = alerts.is_empty().then(|| Failure::NotFound(NONE.to_owned()));
             for alert in alerts {
                 if let Err(error) = test(client, output, &alert.id).await {
@@ -63,6 +57,35 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
             client.call(RemoveAlert { id: id.clone() }).send().await?;
             output.print(&json!({ "removed": id }), |_| format!("removed {id}"))
         }
+        Alert::Mute { key } => {
+            client.call(MuteKey { id: key.clone() }).send().await?;
+            output.print(&json!({ "muted": key }), |_| {
+                format!("mass deletions by {key} are no longer announced")
+            })
+        }
+        Alert::Unmute { key } => {
+            client.call(UnmuteKey { id: key.clone() }).send().await?;
+            output
+                .print(&json!({ "unmuted": key }), |_| format!("mass deletions by {key} are announced again"))
+        }
+    }
+}
+
+fn listing(list: &AlertList) -> String {
+    let row = |alert: &AlertInfo| {
+        let server = match list.recipients.get(&alert.id) {
+            Some(recipient) => format!("{} to {recipient}", alert.server),
+            None => alert.server.clone(),
+        };
+        [alert.id.clone(), server, when(alert)]
+    };
+    let alerts = match &list.alerts[..] {
+        [] => NONE.to_owned(),
+        alerts => table(["ID", "SERVER", "POSTS"], alerts.iter().map(row)),
+    };
+    match &list.muted_keys[..] {
+        [] => alerts,
+        keys => format!("{}\nmuted keys: {}", alerts.trim_end(), keys.join(", ")),
     }
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_api::endpoint::{
-    CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListSnapshots, ListTrash,
-    ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles, SetHistoryPolicy,
+    CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListMassDeletions, ListSnapshots,
+    ListTrash, ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles, SetHistoryPolicy,
 };
 use kepler_api::{CodedLine, NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
 use kepler_records::history::policy::Keep;
@@ -31,6 +31,10 @@ pub(crate) async fn trash(call: Call, params: ListTrash) -> Result<WithHeaders<a
     let query = list_query(params.prefix, params.delimiter, params.after, params.limit)?;
     let (trash, consistency) = call.services.trash(query).await?;
     Ok(with_consistency(trash, consistency))
+}
+
+pub(crate) async fn mass_deletions(call: Call, _: ListMassDeletions) -> Result<api::MassDeletions, Failure> {
+    Ok(call.services.mass_deletions().await?)
 }
 
 pub(crate) async fn restore(

@@ -5,8 +5,8 @@ use kepler_api as api;
 use kepler_api::CodedLine;
 use kepler_api::endpoint::{
     AddAlert, AddBackup, AddEmailAlert, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup,
-    ListAlerts, ListBackupFolder, ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert,
-    RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
+    ListAlerts, ListBackupFolder, ListBackupSnapshots, ListBackups, MuteKey, QueueBackupTask, RemoveAlert,
+    RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert, UnmuteKey,
 };
 
 use crate::Call;
@@ -98,7 +98,7 @@ pub(crate) async fn check_backup(
     Ok(call.services.operator().await?.backups().check_proposal(proposal).boxed().await?)
 }
 
-pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {
+pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::AlertList, Failure> {
     Ok(call.services.operator().await?.alerts().await?)
 }
 
@@ -124,4 +124,12 @@ pub(crate) async fn test_alert(call: Call, params: TestAlert) -> Result<(), Fail
 
 pub(crate) async fn remove_alert(call: Call, params: RemoveAlert) -> Result<(), Failure> {
     Ok(call.services.operator().await?.remove_alert(params.id).await?)
+}
+
+pub(crate) async fn mute_key(call: Call, params: MuteKey) -> Result<(), Failure> {
+    Ok(call.services.operator().await?.mute_key(params.id).await?)
+}
+
+pub(crate) async fn unmute_key(call: Call, params: UnmuteKey) -> Result<(), Failure> {
+    Ok(call.services.operator().await?.unmute_key(params.id).await?)
 }

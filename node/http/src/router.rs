@@ -70,6 +70,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(history::create_snapshot),
         handle(history::delete_snapshot),
         handle_json(history::purge),
+        handle(history::mass_deletions),
         handle(sync::fate),
         handle_json(sync::approve),
         handle_json(sync::approved),
@@ -172,6 +173,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(offsite::add_email_alert),
         handle(offsite::test_alert),
         handle(offsite::remove_alert),
+        handle(offsite::mute_key),
+        handle(offsite::unmute_key),
     ]
 });
 

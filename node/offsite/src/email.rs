@@ -1,5 +1,6 @@
 //! Delivers the message of an alert to an SMTP server. A password is sent only over TLS, with a verified certificate.
 
+mod login;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -10,13 +11,12 @@ use lettre::Message;
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, SinglePart};
 use lettre::transport::smtp;
-use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use tokio::time::timeout;
 
+use self::login::{LoginError, Refusal, log_in};
 pub use self::settings::EmailSettings;
-use self::settings::Login;
 use crate::quote::quote;
 use crate::webhook::DeliveryFailure;
 
@@ -28,15 +28,12 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
 const QUIT_WITHIN: Duration = Duration::from_secs(1);
 
-/// Providers lock an account after a few failed logins, and up to three nodes try.
-const WAIT_AFTER_REFUSED_LOGIN: Duration = Duration::from_secs(60 * 60);
-
-/// Sends a text, with its first line as the subject.
+/// Sends a text.
 ///
 /// # Errors
 /// The server cannot be reached or trusted, or refuses the login or the message.
-pub async fn send(settings: &EmailSettings, text: &str) -> Result<(), DeliveryFailure> {
-    let message = compose(settings, text)
+pub async fn send(settings: &EmailSettings, subject: &str, text: &str) -> Result<(), DeliveryFailure> {
+    let message = compose(settings, subject, text)
         .map_err(|error| DeliveryFailure::new(format!("cannot compose the message: {error}")))?;
     let Ok(submitted) = timeout(DELIVER_WITHIN, Box::pin(submit(settings, &message))).await else {
         return Err(DeliveryFailure::new(format!(
@@ -50,8 +47,7 @@ pub async fn send(settings: &EmailSettings, text: &str) -> Result<(), DeliveryFa
     Ok(())
 }
 
-fn compose(settings: &EmailSettings, text: &str) -> anyhow::Result<Message> {
-    let headline = quote(text.lines().next().unwrap_or_default());
+fn compose(settings: &EmailSettings, subject: &str, text: &str) -> anyhow::Result<Message> {
     let id = getrandom::u64().map_err(anyhow::Error::msg)?;
     // Vacation responders do not answer such a message (RFC 3834).
     let auto_submitted =
@@ -59,7 +55,7 @@ fn compose(settings: &EmailSettings, text: &str) -> anyhow::Result<Message> {
     let message = Message::builder()
         .from(Mailbox::new(Some("KeplerFS".to_owned()), settings.from.clone()))
         .to(settings.to.clone().into())
-        .subject(headline)
+        .subject(quote(subject))
         .message_id(Some(format!("<{id:016x}.keplerfs@{}>", settings.from.domain())))
         .raw_header(auto_submitted)
         .singlepart(SinglePart::plain(text.to_owned()))?;
@@ -71,10 +67,19 @@ async fn submit(settings: &EmailSettings, message: &Message) -> Result<AsyncSmtp
         let cause = quote(&settings.hide_password(&error.to_string()));
         DeliveryFailure::new(format!("{what}: {cause}"))
     };
-    let mut connection =
-        connect(settings).await.map_err(|error| failure("cannot connect to the server", error))?;
+    let open =
+        async || connect(settings).await.map_err(|error| failure("cannot connect to the server", error));
+    let mut connection = open().await?;
     if let Some(login) = &settings.login {
-        log_in(&mut connection, login).await?;
+        let compact = login.password_without_spaces();
+        match log_in(&mut connection, &login.user, compact.as_ref().unwrap_or(&login.password)).await {
+            // The spaces may be part of an ordinary password.
+            Err(LoginError::Refused(Refusal::Credentials, _)) if compact.is_some() => {
+                connection = open().await?;
+                log_in(&mut connection, &login.user, &login.password).await?;
+            }
+            result => result?,
+        }
     }
     let sent = connection.send(message.envelope(), &message.formatted()).await;
     sent.map_err(|error| failure("the server did not accept the message", error))?;
@@ -95,26 +100,4 @@ async fn connect(settings: &EmailSettings) -> Result<AsyncSmtpConnection, smtp::
         connection.starttls(tls()?, &client).await?;
     }
     Ok(connection)
-}
-
-async fn log_in(connection: &mut AsyncSmtpConnection, login: &Login) -> Result<(), DeliveryFailure> {
-    if !connection.is_encrypted() {
-        let reason = "the server offers no encryption, so the password was not sent: try port 465 or 587";
-        return Err(DeliveryFailure::new(reason.to_owned()));
-    }
-    if connection.server_info().get_auth_mechanism(DEFAULT_MECHANISMS).is_none() {
-        return Err(DeliveryFailure::new("the server offers no login with a password".to_owned()));
-    }
-    let credentials = Credentials::new(login.user.clone(), login.password.clone());
-    let Err(error) = connection.auth(DEFAULT_MECHANISMS, &credentials).await else { return Ok(()) };
-    // The reply is not quoted, because it may echo the password in any encoding.
-    let Some(code) = error.status() else {
-        return Err(DeliveryFailure::new("the server broke off the login".to_owned()));
-    };
-    Err(DeliveryFailure {
-        reason: format!(
-            "the server refused the user or the password ({code}): many providers need an app password"
-        ),
-        retry_after: Some(WAIT_AFTER_REFUSED_LOGIN),
-    })
 }

@@ -68,6 +68,7 @@ use self::https::Https;
 use self::invitations::Invitations;
 use self::lock_out::{LockOutCoordinator, LockOutRounds};
 use self::operations::Operations;
+use crate::history::HistoryServices;
 use crate::people::keys::Secrets;
 use crate::people::{PeopleServices, Syncs};
 use crate::storage::recoder::not_followed;
@@ -126,7 +127,7 @@ pub(crate) struct ClusterServices {
 }
 
 impl ClusterServices {
-    pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
+    pub fn new(storage: &Storage, people: &PeopleServices, history: &HistoryServices) -> Self {
         let keys = &people.keys;
         let cluster = Arc::new(Cluster::new(storage, people));
         let https = Arc::new(Https::new(storage, keys.secrets.clone()));
@@ -142,7 +143,13 @@ impl ClusterServices {
             lock_out_rounds: rounds,
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.authenticator.clone())),
             operations: Operations::new(storage),
-            alerts: Arc::new(Alerts::new(storage, keys.secrets.clone(), cluster.clone(), address.clone())),
+            alerts: Arc::new(Alerts::new(
+                storage,
+                keys.secrets.clone(),
+                cluster.clone(),
+                address.clone(),
+                history.mass_deletions.clone(),
+            )),
             https,
             address,
             dynamic_dns: Arc::new(DynamicDns::new(storage, keys.secrets.clone())),

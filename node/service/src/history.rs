@@ -7,6 +7,7 @@
 //! | `policies`, `snapshots`, `buckets` | the settings that decide what is kept |
 //! | `object_versions` | changing S3's versions, delete markers and object locks |
 //! | `sweeper`, `purges` | ending past versions, in the background and on request |
+//! | `mass_deletions` | noticing that a key has deleted or overwritten many files |
 //! | `counter` | counting the history under quotas |
 //! | `drift` | checking the index of the trash, and reporting what any check has corrected |
 //!
@@ -15,6 +16,7 @@
 mod buckets;
 mod counter;
 mod drift;
+pub(crate) mod mass_deletions;
 pub(crate) mod object_versions;
 mod policies;
 pub(crate) mod purges;
@@ -31,6 +33,7 @@ use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
 
 use self::buckets::Buckets;
+use self::mass_deletions::MassDeletions;
 use self::object_versions::ObjectVersions;
 use self::policies::PolicyStore;
 use self::purges::Purges;
@@ -56,6 +59,7 @@ pub(crate) struct HistoryServices {
     pub restorer: Arc<Restorer>,
     pub object_versions: Arc<ObjectVersions>,
     pub sweeper: Arc<Sweeper>,
+    pub mass_deletions: Arc<MassDeletions>,
 }
 
 impl HistoryServices {
@@ -67,7 +71,9 @@ impl HistoryServices {
         let object_versions = Arc::new(ObjectVersions::new(storage));
         let sweeper =
             Sweeper::new(storage.clone(), history.clone(), files.multipart.clone(), object_versions.clone());
-        Self { history, reader, restorer, object_versions, sweeper: Arc::new(sweeper) }
+        let mass_deletions =
+            Arc::new(MassDeletions::new(storage.clone(), history.clone(), keys.key_records.clone()));
+        Self { history, reader, restorer, object_versions, sweeper: Arc::new(sweeper), mass_deletions }
     }
 }
 

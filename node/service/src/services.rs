@@ -55,6 +55,7 @@ pub struct Services {
     pub(crate) restorer: Arc<history::restore::Restorer>,
     pub(crate) object_versions: Arc<history::object_versions::ObjectVersions>,
     pub(crate) sweeper: Arc<history::Sweeper>,
+    pub(crate) mass_deletions: Arc<history::mass_deletions::MassDeletions>,
     pub(crate) backups: Arc<Backups>,
     /// Status, health and membership.
     pub cluster: Arc<cluster::Cluster>,
@@ -91,7 +92,7 @@ impl Services {
         let browsing = browsing::BrowsingServices::new(&storage);
         let history = history::HistoryServices::new(&storage, &people.keys, &files);
         let backups = Arc::new(Backups::new(&storage, &people.keys, &history));
-        let cluster = cluster::ClusterServices::new(&storage, &people);
+        let cluster = cluster::ClusterServices::new(&storage, &people, &history);
         Self {
             records: storage.records,
             past: storage.past,
@@ -124,6 +125,7 @@ impl Services {
             restorer: history.restorer,
             object_versions: history.object_versions,
             sweeper: history.sweeper,
+            mass_deletions: history.mass_deletions,
             backups,
             cluster: cluster.cluster,
             invitations: cluster.invitations,
@@ -147,6 +149,7 @@ impl Services {
         tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
         tasks.spawn_worker(Prerenderer { files: self.files.clone(), thumbnails: self.thumbnails.clone() });
         tasks.spawn_worker(self.dynamic_dns.clone().worker());
+        tasks.spawn_worker(self.mass_deletions.clone().worker());
         self.sweeper.spawn_workers();
         chores::spawn(self, handles);
     }

@@ -9,6 +9,7 @@ mod changes;
 mod clock_offset;
 pub(crate) mod cluster;
 mod deferred;
+mod endings;
 mod history;
 mod journal;
 mod lookups;
@@ -25,6 +26,8 @@ mod versions;
 
 use std::cell::RefCell;
 
+pub use changes::FeedReplay;
+pub use endings::LatestEndings;
 pub(crate) use history::by_dot as past_by_dot;
 pub use history::{HistoryPage, NameHistory, PastUsage, Select};
 use kepler_catalog::history::PastVersion;

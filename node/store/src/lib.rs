@@ -53,8 +53,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 pub use self::catalog::cluster::ClusterState;
 pub use self::catalog::quotas::{BeforeCount, Quotas};
 pub use self::catalog::{
-    CatalogTables, HistoryPage, LiveName, NameHistory, Page, PastUsage, RecentCursor, RecentPage,
-    RecentQuery, SavedFile, Select, TouchedNames,
+    CatalogTables, FeedReplay, HistoryPage, LatestEndings, LiveName, NameHistory, Page, PastUsage,
+    RecentCursor, RecentPage, RecentQuery, SavedFile, Select, TouchedNames,
 };
 pub use self::chunks::holdings::Holdings;
 pub use self::chunks::queue::{DueRow, Queue, QueueState};

@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kepler_api::{DAY, Health, HealthProblem, HealthStatus, ProblemId, Summary};
+use kepler_api::{DAY, Health, HealthProblem, HealthStatus, MassDeletion, ProblemId, Summary};
 use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
+use crate::deletions::{self, PendingDeletions};
 use crate::episode::Episode;
 use crate::evidence;
 use crate::joins::{JoinReport, PendingJoins};
 use crate::ledger::{CurrentNotices, Ledger};
+use crate::majority::Contact;
 use crate::message::{self, Change, Message, Section, UnchangedProblem};
 use crate::records::{Notice, RosterMembers, Severity};
 
@@ -52,6 +54,8 @@ pub struct Announcer {
     next_id: u64,
     episodes: BTreeMap<ProblemId, Episode>,
     joins: PendingJoins,
+    deletions: PendingDeletions,
+    contact: Contact,
     pub ledger: Ledger,
 }
 
@@ -74,6 +78,8 @@ impl Announcer {
             next_id: seed,
             episodes: BTreeMap::new(),
             joins: PendingJoins::default(),
+            deletions: PendingDeletions::default(),
+            contact: Contact::default(),
             ledger: Ledger::default(),
         }
     }
@@ -92,7 +98,8 @@ impl Announcer {
                 self.episodes.entry(problem.id()).or_insert_with(|| Episode::new(now));
             }
         }
-        let after = self.after;
+        self.contact = self.contact.after(now, health, settling_time(self.after, 0));
+        let Self { me, after, contact, .. } = *self;
         self.episodes.retain(|id, episode| {
             let standing = standings.get(id).cloned().unwrap_or_default();
             let announced = standing.severity();
@@ -106,7 +113,16 @@ impl Announcer {
                 Some(problem) => {
                     let was_gone = episode.gone_for(now).is_some_and(|gone| gone >= settling_time(after, 0));
                     episode.has_flapped |= was_gone && !episode.is_spent();
+                    if contact == Contact::Steady || problem.node == Some(me) {
+                        episode.is_doubtful = false;
+                    } else if contact.is_lost() && episode.owed_since.is_none() {
+                        episode.is_doubtful = true;
+                    }
                     episode.seen(problem, elapsed, after);
+                }
+                // The majority has announced what really happened meanwhile.
+                None if episode.is_doubtful && announced.is_none() && contact == Contact::Steady => {
+                    return false;
                 }
                 None if evidence::would_show(health, id) => episode.missed(now, elapsed),
                 // Nothing is known, so the time until its end is announced starts over.
@@ -138,6 +154,30 @@ impl Announcer {
         let JoinReport { sentences, known, supersedes } = self.joins.report(&self.ledger.join_notices());
         let notice = Notice { supersedes, ..Notice::of_members(0, known, self.me, round.wall) };
         Some(Message::joins(&sentences, status, notice))
+    }
+
+    pub fn set_deletions(&mut self, listed: &[MassDeletion]) {
+        self.deletions.set_listed(listed);
+    }
+
+    /// The message about a mass deletion, which does not wait for the alert's delay either.
+    pub fn due_deletion(&mut self, round: Round<'_>, status: HealthStatus) -> Option<Message> {
+        let (deletion, waited) = self.deletions.next(round.now, &self.ledger.deletion_notices())?;
+        let is_my_turn = waited >= TURN * round.turn as u32;
+        is_my_turn
+            .then(|| Message::deletion(deletion, status, Notice::of_deletion(deletion, self.me, round.wall)))
+    }
+
+    /// Whether no majority answers, and the receiver has not been told just that.
+    pub fn has_lost_contact(&self) -> bool {
+        self.contact == Contact::Lost
+    }
+
+    /// Notes that the receiver has accepted [`Message::lost_contact`].
+    pub fn said_lost_contact(&mut self, now: Instant) {
+        if self.has_lost_contact() {
+            self.contact = Contact::LostAndSaid(now);
+        }
     }
 
     /// The message that is due after the last check.
@@ -191,7 +231,13 @@ impl Announcer {
 
     /// The stored notices that are no longer needed.
     pub fn garbage(&self, wall: UnixMillis) -> Vec<u64> {
-        self.ledger.garbage(|notice| !notice.is_about_joins() && !self.is_recent(notice, wall))
+        self.ledger.garbage(|notice| {
+            if notice.is_about_deletion() {
+                age(notice, wall) >= deletions::REMEMBERED_FOR
+            } else {
+                !notice.is_about_joins() && !self.is_recent(notice, wall)
+            }
+        })
     }
 
     /// Whether a problem that starts now has come back after this end.
@@ -238,6 +284,11 @@ impl Case<'_> {
     fn start(&self) -> Option<(Urgency, Change)> {
         let after = self.announcer.after;
         let problem = self.episode.present()?;
+        if self.episode.is_doubtful
+            && self.announcer.contact.is_settling(self.round.now, settling_time(after, 0))
+        {
+            return None;
+        }
         let announced = self.standing.undisputed_severity();
         let nearly = self.episode.severity_for(after - after / 4);
         let (urgency, severity) = if self.is_owed() {
@@ -260,7 +311,7 @@ impl Case<'_> {
         let gone_for = self.episode.gone_for(self.round.now)?;
         let section = match self.standing.severity() {
             Some(_) if self.is_responsible() => Section::Resolved,
-            None if self.is_owed() => Section::Missed,
+            None if self.is_owed() && !self.episode.is_doubtful => Section::Missed,
             _ => return None,
         };
         // After a restart, some problems take a while to show again.

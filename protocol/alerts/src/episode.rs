@@ -18,6 +18,8 @@ pub struct Episode {
     pub has_flapped: bool,
     /// Since when the receiver is owed a message about it.
     pub owed_since: Option<Instant>,
+    /// Whether only checks without a majority speak for it.
+    pub is_doubtful: bool,
     /// The notices that stood at the last check.
     pub notices: Vec<u64>,
     /// For each severity, how long the problem was at least that bad, less half the time that it was not. So a problem
@@ -32,6 +34,7 @@ impl Episode {
             gone_since: Some(now),
             has_flapped: false,
             owed_since: None,
+            is_doubtful: false,
             notices: Vec::new(),
             lasted: [Duration::ZERO; Severity::ALL.len()],
         }

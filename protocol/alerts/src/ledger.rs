@@ -58,6 +58,10 @@ impl Ledger {
         current.filter(|notice| notice.is_about_joins()).collect()
     }
 
+    pub fn deletion_notices(&self) -> Vec<&Notice> {
+        self.stored.iter().chain(&self.unsaved).filter(|notice| notice.is_about_deletion()).collect()
+    }
+
     /// The status that the last message has reported.
     pub fn status(&self) -> HealthStatus {
         let standings = self.standings().into_iter();

@@ -11,18 +11,23 @@
 //! | `episode` | how long one problem has lasted, or has been gone |
 //! | `evidence` | whether the absence of a problem proves its end |
 //! | `joins` | which machines have joined since the last message |
+//! | `deletions` | which mass deletions wait to be announced, and their words |
+//! | `majority` | whether this node may be the one that is cut off |
 //! | `ledger`, [`records`] | what has been announced, by any node; its stored form |
-//! | `message`, `wording` | the text; plain words for a problem |
+//! | `message`, `wording`, `lines` | the text; plain words for a problem; the limits of a line |
 //! | `delivery` | the backoff after a receiver's failure |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
 mod announcer;
+mod deletions;
 mod delivery;
 mod episode;
 mod evidence;
 mod joins;
 mod ledger;
+mod lines;
+mod majority;
 mod message;
 pub mod records;
 #[cfg(test)]

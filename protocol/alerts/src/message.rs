@@ -1,8 +1,10 @@
 //! The text of a message.
 
-use kepler_api::{HealthStatus, ProblemKind, Summary};
+use kepler_api::{HealthStatus, MassDeletion, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
 
+use crate::deletions;
+use crate::lines::{one_line, shortened};
 use crate::records::{Notice, Severity};
 
 /// The most bytes of a message. Discord accepts 2,000 characters, and ntfy 4,096 bytes.
@@ -29,11 +31,15 @@ const JOIN_ADVICE: &str = "Every machine of the cluster can read all files. If y
 /// A message that is due. Report its fate to the [`Watcher`](crate::Watcher) before the next check.
 #[derive(Clone, Debug)]
 pub struct Message {
+    /// For an e-mail: the most urgent news and the sender. The headline may say that all is well.
+    pub subject: String,
     /// The summary, which starts with its headline, and then a line for each problem.
     pub text: String,
     pub occasion: Occasion,
     /// What the receiver knows once it has the message.
     pub(crate) notices: Vec<Notice>,
+    /// Whether it is [`Message::lost_contact`].
+    pub(crate) is_about_contact: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,14 +53,59 @@ pub enum Occasion {
 
 impl Message {
     pub(crate) fn heartbeat() -> Self {
-        Self { text: "KeplerFS is healthy.".to_owned(), occasion: Occasion::Heartbeat, notices: Vec::new() }
+        let text = "KeplerFS is healthy.".to_owned();
+        Self {
+            subject: text.clone(),
+            text,
+            occasion: Occasion::Heartbeat,
+            notices: Vec::new(),
+            is_about_contact: false,
+        }
     }
 
     /// It has no summary, whose headline would say that all is well. `status` is what a monitor already shows.
     pub(crate) fn joins(sentences: &[String], status: HealthStatus, notice: Notice) -> Self {
         let text = format!("{}\n{JOIN_ADVICE}\nReported by KeplerFS on {}.", sentences.join("\n"), notice.by);
         debug_assert!(text.len() <= MAX_TEXT, "{text}");
-        Self { text, occasion: Occasion::News(status), notices: vec![notice] }
+        let subject = subject(sentences.first().map_or("", String::as_str), sentences.len(), notice.by);
+        Self {
+            subject,
+            text,
+            occasion: Occasion::News(status),
+            notices: vec![notice],
+            is_about_contact: false,
+        }
+    }
+
+    /// It has no summary either.
+    pub(crate) fn deletion(deletion: &MassDeletion, status: HealthStatus, notice: Notice) -> Self {
+        let headline = deletions::headline(deletion);
+        let text =
+            format!("{headline}.\n{}\nReported by KeplerFS on {}.", deletions::advice(deletion), notice.by);
+        debug_assert!(text.len() <= MAX_TEXT, "{text}");
+        Self {
+            subject: subject(&headline, 1, notice.by),
+            text,
+            occasion: Occasion::News(status),
+            notices: vec![notice],
+            is_about_contact: false,
+        }
+    }
+
+    /// All that is certain for a node that has reached neither a majority nor the receiver.
+    pub(crate) fn lost_contact(node: NodeId, status: HealthStatus) -> Self {
+        let headline = format!("{node} has lost contact with the other machines.");
+        let text = format!(
+            "{headline}\nIts messages did not get through either, so check its network. Details follow if this lasts.\n\
+             Reported by KeplerFS on {node}."
+        );
+        Self {
+            subject: subject(&headline, 1, node),
+            text,
+            occasion: Occasion::News(status),
+            notices: Vec::new(),
+            is_about_contact: true,
+        }
     }
 }
 
@@ -75,6 +126,18 @@ pub struct Change {
     pub section: Section,
     pub line: String,
     pub notice: Notice,
+}
+
+impl Change {
+    fn topic(&self) -> String {
+        let prefix = match self.section {
+            Section::Started => "",
+            Section::Resolved => "Resolved: ",
+            Section::Missed => "Started and ended: ",
+            Section::Reminder => "Still open: ",
+        };
+        format!("{prefix}{}", self.notice.text)
+    }
 }
 
 /// A problem that stays open, and that a message has no news of.
@@ -99,6 +162,12 @@ fn lead(summary: &Summary) -> String {
     shortened(lines.join("\n"), MAX_LEAD)
 }
 
+/// The subject of a message from `node` with `count` items, of which `first` is the most urgent.
+fn subject(first: &str, count: usize, node: NodeId) -> String {
+    let more = if count > 1 { format!(", and {} more", count - 1) } else { String::new() };
+    format!("{}{more} (KeplerFS on {node})", one_line(first.trim_end_matches('.'), MAX_SUMMARY))
+}
+
 /// The line about a problem that has started.
 pub fn reason(text: &str) -> String {
     one_line(text, MAX_REASON)
@@ -107,19 +176,6 @@ pub fn reason(text: &str) -> String {
 /// The short form, for all later mentions.
 pub fn summary(text: &str) -> String {
     one_line(text, MAX_SUMMARY)
-}
-
-/// Paths and errors in a text must not start lines of their own.
-fn one_line(text: &str, most: usize) -> String {
-    shortened(text.replace(char::is_control, " "), most)
-}
-
-fn shortened(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        text.truncate(text.floor_char_boundary(most - '…'.len_utf8()));
-        text.push('…');
-    }
-    text
 }
 
 /// Keeps the most urgent changes that fit one message. The others stay due, and get the next.
@@ -170,10 +226,16 @@ pub fn compose(
     }
     text += &footer;
     debug_assert!(text.len() <= MAX_TEXT, "{text}");
+    let subject = match changes.first() {
+        Some(change) => subject(&change.topic(), changes.len(), node),
+        None => subject(&summary.headline, 1, node),
+    };
     Message {
+        subject,
         text,
         occasion: Occasion::News(status),
         notices: changes.into_iter().map(|change| change.notice).collect(),
+        is_about_contact: false,
     }
 }
 

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use kepler_api::{AlertInfo, HealthStatus, ProblemId};
+use kepler_api::{AlertInfo, DAY, HealthStatus, MassDeletion, ProblemId};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
+
+/// The kind of the notices about mass deletions. Their subject is the key, and their text the start in milliseconds.
+const MASS_DELETION: &str = "mass-deletion";
 
 /// An alert, under its id.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -95,6 +98,40 @@ impl Notice {
             at,
             roster: Some(roster),
         }
+    }
+
+    /// The notice that the receiver knows of a mass deletion. An earlier release takes it for the end of a problem that
+    /// kept returning, so it says nothing and keeps the notice for a day.
+    pub(crate) fn of_deletion(deletion: &MassDeletion, by: NodeId, at: UnixMillis) -> Self {
+        Self {
+            id: 0,
+            supersedes: Vec::new(),
+            kind: MASS_DELETION.to_owned(),
+            subject: deletion.key.to_string(),
+            text: deletion.began_at.0.to_string(),
+            severity: None,
+            returns: u32::MAX,
+            by,
+            at,
+            roster: None,
+        }
+    }
+
+    /// Whether this is the notice of a deletion by the same key within a day. Nodes may disagree about its exact start.
+    pub(crate) fn covers(&self, deletion: &MassDeletion) -> bool {
+        let is_near = |began: u64| u128::from(began.abs_diff(deletion.began_at.0)) < DAY.as_millis();
+        self.is_about_deletion()
+            && self.subject == deletion.key.as_str()
+            && self.text.parse().is_ok_and(is_near)
+    }
+
+    pub(crate) fn is_about_deletion(&self) -> bool {
+        self.kind == MASS_DELETION
+    }
+
+    /// Whether it is about something that happened, and not about a problem.
+    pub(crate) fn is_about_event(&self) -> bool {
+        self.is_about_joins() || self.is_about_deletion()
     }
 
     pub(crate) const fn is_about_joins(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The rules on one node, with a check every 30 seconds and a delay of ten minutes. `tests/simulations` has clusters.
 
+mod cut_off;
+mod deletions;
 mod joins;
 
 use std::time::Duration;
@@ -58,6 +60,7 @@ struct Rig {
     /// The minute and the text of each accepted message.
     received: Vec<(u64, String)>,
     occasions: Vec<Occasion>,
+    subjects: Vec<String>,
 }
 
 impl Rig {
@@ -79,6 +82,7 @@ impl Rig {
             attempts: 0,
             received: Vec::new(),
             occasions: Vec::new(),
+            subjects: Vec::new(),
         }
     }
 
@@ -113,6 +117,7 @@ impl Rig {
                 } else {
                     self.received.push((self.seconds / 60, message.text.clone()));
                     self.occasions.push(message.occasion);
+                    self.subjects.push(message.subject.clone());
                     self.watcher.handle_delivered(now, message);
                 }
             }
@@ -154,6 +159,16 @@ fn a_problem_is_announced_with_its_end_beside_a_worse_one() {
         "a monitor sees one machine recover"
     );
     assert_eq!(rig.stored, [], "old notices are deleted");
+}
+
+#[test]
+fn a_subject_names_the_problem_and_the_machine() {
+    let mut rig = Rig::new(false);
+    let away = HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, "b is dead").on(node("b"));
+    rig.run(20, &[late("usb").remedy("plug it in"), away]);
+    rig.run(WEEK, &[late("usb")]);
+    let expected = ["b is dead, and 1 more", "Resolved: b is dead", "Still open: usb is late"];
+    assert_eq!(rig.subjects, expected.map(|news| format!("{news} (KeplerFS on a)")));
 }
 
 #[test]

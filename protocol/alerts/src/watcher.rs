@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use kepler_api::{AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, ProblemKind, Summary};
+use kepler_api::{
+    AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, MassDeletion, ProblemKind, Summary,
+};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -78,7 +80,7 @@ impl Watcher {
     /// [`AnnouncedStatus`](crate::records::AnnouncedStatus) is open.
     pub fn handle_records(&mut self, notices: Vec<Notice>, is_status_open: bool) {
         self.owes_status =
-            is_status_open && notices.iter().all(Notice::is_about_joins) && !self.has_delivered;
+            is_status_open && notices.iter().all(Notice::is_about_event) && !self.has_delivered;
         self.announcer.ledger.set_stored(notices);
     }
 
@@ -87,6 +89,11 @@ impl Watcher {
         if !self.alert.heartbeat {
             self.announcer.observe_roster(now, wall, roster);
         }
+    }
+
+    /// Takes the mass deletions that can still be undone.
+    pub fn handle_deletions(&mut self, listed: &[MassDeletion]) {
+        self.announcer.set_deletions(listed);
     }
 
     /// Takes a check of health, and returns the message to send now.
@@ -106,7 +113,9 @@ impl Watcher {
     pub fn handle_delivered(&mut self, now: Instant, message: Message) {
         self.outage = None;
         self.last_heartbeat = Some(now);
-        if !message.notices.iter().any(Notice::is_about_joins) {
+        if message.is_about_contact {
+            self.announcer.said_lost_contact(now);
+        } else if !message.notices.iter().any(Notice::is_about_event) {
             self.owes_status = false;
             self.has_delivered = true;
         }
@@ -162,7 +171,14 @@ impl Watcher {
         if let Some(message) = self.announcer.due_joins(round, status) {
             return Some(message);
         }
+        if let Some(message) = self.announcer.due_deletion(round, status) {
+            return Some(message);
+        }
         match self.announcer.due(round) {
+            // If this attempt succeeds, the node's cable may just have been plugged in again.
+            Some(_) if self.outage.is_some() && self.announcer.has_lost_contact() => {
+                Some(Message::lost_contact(self.me, status))
+            }
             None if self.owes_status => self.announcer.all_clear(round),
             due => due,
         }

@@ -1,5 +1,7 @@
 //! Off-site backups and alerts. The types with secrets have no `Debug`, so that no log can show them.
 
+use std::collections::BTreeMap;
+
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
@@ -313,7 +315,7 @@ pub struct NewAlert {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct NewEmailAlert {
-    /// The recipient's address.
+    /// The recipient's address, alone or as `Name <address>`.
     pub to: String,
     /// The SMTP server, as `HOST` or `HOST:PORT`. The default port is 587. Port 465 and `smtps://HOST:PORT` start with TLS.
     pub server: String,
@@ -360,9 +362,24 @@ pub struct FailingAlert {
     pub error: String,
 }
 
-/// `GET /v1/alerts`
+/// The alerts of an [`AlertList`].
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Alerts {
     /// By id.
     pub alerts: Vec<AlertInfo>,
+}
+
+/// `GET /v1/alerts`
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Alerts")]
+#[non_exhaustive]
+pub struct AlertList {
+    /// By id.
+    pub alerts: Vec<AlertInfo>,
+    /// The address to which each e-mail alert is sent, by the alert's id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub recipients: BTreeMap<String, String>,
+    /// The keys whose mass deletions are not announced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub muted_keys: Vec<String>,
 }

@@ -162,7 +162,7 @@ operations! {
     CreateUpload, GetUpload, UploadPart, CompleteUpload, AbortUpload, PutPage,
 
     ListVersions, ListTrash, RestoreFiles, GetHistoryPolicy, SetHistoryPolicy, RemoveHistoryPolicy,
-    GetHistoryUsage, ListSnapshots, CreateSnapshot, DeleteSnapshot, PurgeVersions,
+    GetHistoryUsage, ListSnapshots, CreateSnapshot, DeleteSnapshot, PurgeVersions, ListMassDeletions,
 
     GetFate, AddApprovals, FindApprovals, ListSyncs,
 
@@ -190,5 +190,5 @@ operations! {
 
     CheckBackupTarget, ListBackupSnapshots, ListBackupFolder, RestoreBackupSnapshot,
     ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
-    ListAlerts, AddAlert, AddEmailAlert, TestAlert, RemoveAlert,
+    ListAlerts, AddAlert, AddEmailAlert, TestAlert, RemoveAlert, MuteKey, UnmuteKey,
 }

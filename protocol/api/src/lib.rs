@@ -9,6 +9,7 @@
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
 //! | `pages` | many small files in one request |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
+//! | `mass_deletions` | many files that one key has deleted or overwritten |
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `credentials`, `key_reset` | chosen S3 credentials; replacing the master secret |
@@ -61,6 +62,7 @@ mod key_reset;
 mod link;
 mod lock_out;
 mod login;
+mod mass_deletions;
 mod operations;
 mod pages;
 mod problems;
@@ -108,6 +110,7 @@ pub use key_reset::*;
 pub use link::*;
 pub use lock_out::*;
 pub use login::*;
+pub use mass_deletions::*;
 pub use operations::*;
 pub use pages::*;
 pub use problems::*;

@@ -21,6 +21,7 @@
 //! | [`timeline`], `walk` | how procedures read all versions of a name, in bounded memory |
 //! | [`as_of`], [`restore`] | what a name held at a time or in a snapshot, and what a restore does with it |
 //! | [`trail`] | which versions a file had under earlier names, and which one undoes its last change |
+//! | [`mass_deletion`] | when a caller has deleted or overwritten so many files that the owner is told |
 //! | [`object_version`] | which versions are S3 object versions and delete markers |
 //! | [`refusal`] | why history refuses a change |
 //! | [`calls`] | the steps that these procedures share |
@@ -33,6 +34,7 @@ pub mod calls;
 pub mod folders;
 mod ledger;
 pub mod lifecycle;
+pub mod mass_deletion;
 mod name_range;
 pub mod object_lock;
 pub mod object_version;

@@ -5,7 +5,8 @@ demand mailpit openssl python3 ss
 
 secret=Tr0ub4dor
 echo $secret >mail-password
-echo "anna@home.test:$secret" >accounts
+echo 'abcd efgh ijkl mnop' >app-password
+printf '%s\n' "anna@home.test:$secret" compact@home.test:abcdefghijklmnop "spaced@home.test:{SHA}$(printf %s "$(<app-password)" | openssl sha1 -binary | base64)" >accounts
 for name in trusted unknown; do
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name -keyout $name.key -out $name.pem \
     -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE 2>/dev/null
@@ -58,9 +59,13 @@ kepler alert test "$(add 127.0.0.1:25)"
 last_mail_has 25 'This is a test'
 kepler alert test "$(add 127.0.0.1:465 --password-file mail-password)"
 last_mail_has 465 'This is a test'
+for account in compact spaced; do
+  kepler alert test "$(add 127.0.0.1:465 --from "Anna <$account@home.test>" --password-file app-password)"
+done
+grep 'to anna@home.test' <(kepler alert list)
 add 127.0.0.1 --password-file mail-password --after 1s
 refuses 'has this address already' add 127.0.0.1 --password-file mail-password
-eventually last_mail_has 587 '^Subject: Everything works, on one machine'
+eventually last_mail_has 587 '^Subject: the cluster has one member.*(KeplerFS on n1)'
 last_mail_has 587 '^What to do: Add a machine'
 ok 'mail arrives without a login, over TLS, and over STARTTLS'
 

@@ -43,8 +43,11 @@ impl EmailSettings {
             Some(from) => parse_address(from).ok_or("expected one e-mail address as the sender")?,
             None => user.and_then(parse_address).unwrap_or_else(|| to.clone()),
         };
+        let named_user = user.and_then(without_name);
         let login = match &request.password {
-            Some(password) => Some(Login::new(user.unwrap_or_else(|| from.as_ref()), password)?),
+            Some(password) => {
+                Some(Login::new(named_user.or(user).unwrap_or_else(|| from.as_ref()), password)?)
+            }
             None if user.is_some() => return Err("a user needs a password"),
             None => None,
         };
@@ -81,6 +84,10 @@ impl EmailSettings {
         self.server.as_str()
     }
 
+    pub fn recipient(&self) -> &str {
+        self.to.as_ref()
+    }
+
     /// Without the brackets of an IPv6 address.
     pub(super) fn host(&self) -> &str {
         self.server.host_str().unwrap_or_default().trim_matches(['[', ']'])
@@ -95,9 +102,11 @@ impl EmailSettings {
     }
 
     pub(super) fn hide_password(&self, text: &str) -> String {
-        match &self.login {
-            Some(login) => text.replace(&login.password, "***"),
-            None => text.to_owned(),
+        let Some(login) = &self.login else { return text.to_owned() };
+        let text = text.replace(&login.password, "***");
+        match login.password_without_spaces() {
+            Some(compact) => text.replace(&compact, "***"),
+            None => text,
         }
     }
 }
@@ -108,6 +117,14 @@ impl Login {
             return Err("the user and the password must each be one line of 1 to 1,024 bytes");
         }
         Ok(Self { user: user.to_owned(), password: password.to_owned() })
+    }
+
+    /// The password as the server knows it, if it looks like an app password, which providers show in four groups of four.
+    pub fn password_without_spaces(&self) -> Option<String> {
+        let groups: Vec<&str> = self.password.split_whitespace().collect();
+        let is_group =
+            |group: &&str| group.len() == 4 && group.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        (groups.len() == 4 && groups.iter().all(is_group)).then(|| groups.concat())
     }
 }
 
@@ -134,8 +151,16 @@ fn parse_server(text: &str) -> Option<Url> {
 }
 
 fn parse_address(text: &str) -> Option<Address> {
-    let text = as_pasted(text);
+    let text = without_name(text).unwrap_or_else(|| as_pasted(text));
     if is_one_line(text) { text.parse().ok() } else { None }
+}
+
+/// The address of `Name <address>`, as mail programs copy it. `None` for any other text, such as a list of addresses.
+fn without_name(text: &str) -> Option<&str> {
+    let (name, address) = text.trim().strip_suffix('>')?.split_once('<')?;
+    let name = name.trim_matches([' ', '"', '\'']);
+    let is_name = !name.contains(char::is_control) && (!name.contains('@') || name == address);
+    (is_name && !address.contains(['<', '>'])).then(|| address.trim())
 }
 
 fn is_one_line(text: &str) -> bool {

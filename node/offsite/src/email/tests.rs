@@ -2,8 +2,10 @@
 
 use kepler_api::NewEmailAlert;
 
+use super::login::{LoginError, Refusal};
 use super::settings::MAX_FIELD;
 use super::{EmailSettings, compose};
+use crate::webhook::DeliveryFailure;
 
 fn settings(change: impl FnOnce(&mut NewEmailAlert)) -> Result<EmailSettings, &'static str> {
     let mut request = NewEmailAlert::default();
@@ -61,11 +63,59 @@ fn the_stored_url_keeps_its_form() {
 fn a_name_in_the_text_adds_no_header() {
     let settings = settings(|_| ()).unwrap();
     for line_break in ["\r\n", "\n", "\r", "\u{2028}"] {
-        let message = compose(&settings, &format!("nas{line_break}Bcc: b@home.test\nBüro")).unwrap();
+        let text = format!("nas{line_break}Bcc: b@home.test\nBüro");
+        let message = compose(&settings, &text, &text).unwrap();
         let formatted = String::from_utf8(message.formatted()).unwrap();
         let (headers, _) = formatted.split_once("\r\n\r\n").unwrap();
         assert!(!headers.split(['\r', '\n']).any(|line| line.starts_with("Bcc")), "{headers}");
         assert!(headers.contains("Message-ID: <") && headers.contains("charset=utf-8"), "{headers}");
         assert_eq!(message.envelope().to().len(), 1);
+    }
+}
+
+#[test]
+fn an_address_may_come_with_its_name() {
+    for typed in [
+        "Anna Müller <anna@home.test>",
+        " \"Müller, Anna\" <anna@home.test>\n",
+        "anna@home.test <anna@home.test>",
+        "<anna@home.test>",
+    ] {
+        let named = settings(|it| {
+            (it.to, it.from, it.user) = (typed.to_owned(), Some(typed.to_owned()), Some(typed.to_owned()))
+        });
+        assert_eq!(named.unwrap().to_url(), settings(|_| ()).unwrap().to_url(), "{typed}");
+    }
+    for typed in [
+        "A <a@home.test>, B <b@home.test>",
+        "a@home.test, B <b@home.test>",
+        "Anna <>",
+        "A\r\nB <b@home.test>",
+    ] {
+        assert!(settings(|it| it.to = typed.to_owned()).is_err(), "{typed}");
+    }
+}
+
+#[test]
+fn only_an_app_password_loses_its_spaces() {
+    let with = |password: &str| settings(|it| it.password = Some(password.to_owned())).unwrap();
+    let compact = |password| with(password).login.unwrap().password_without_spaces();
+    assert_eq!(compact("abcd efgh\u{a0}ijkl mnop").as_deref(), Some("abcdefghijklmnop"));
+    assert_eq!(compact("correct horse battery staple"), None);
+    assert_eq!(with("abcd efgh ijkl mnop").hide_password("550 abcdefghijklmnop"), "550 ***");
+}
+
+#[test]
+fn only_a_permanent_refusal_holds_the_next_login_back() {
+    for (code, text, waits, words) in [
+        (454, "4.7.0 Temporary authentication failure", false, "at the moment (454)"),
+        (421, "4.3.2 Service not available", false, "at the moment (421)"),
+        (535, "5.7.8 Bad credentials", true, "need an app password"),
+        (534, "5.7.9 Application-specific password required", true, "need an app password"),
+        (535, "5.7.139 Authentication unsuccessful", true, "Outlook.com, take no password"),
+        (504, "5.5.4 Unrecognized authentication type", true, "refused the login (504)"),
+    ] {
+        let failure = DeliveryFailure::from(LoginError::Refused(Refusal::of(code, text), code));
+        assert!(failure.retry_after.is_some() == waits && failure.reason.contains(words), "{failure:?}");
     }
 }

@@ -22,7 +22,9 @@ use kepler_api::{BackupRestoreEvent, BackupSnapshotRestore, CodedLine, SkippedFi
 use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
 use kepler_backup::restore::{Selection, SnapshotReader, SnapshotSelector};
+use kepler_records::history::thinning::RestorePoint;
 use kepler_types::access::CallerId;
+use kepler_types::time::UnixMillis;
 
 pub(super) use self::browsing::OpenSnapshot;
 use self::files::{Files, Rules};
@@ -109,7 +111,7 @@ impl RestoreRun {
             backups.recoder.await_ready().await;
         }
         if self.request.replace {
-            Box::pin(self.mark_restore_points()).await?;
+            Box::pin(self.mark_restore_points(&reading)).await?;
         }
         let mut returned = Box::pin(backups.begin_returning()).await.map_err(failed)?;
         let mut deleted = Vec::new();
@@ -192,10 +194,18 @@ impl RestoreRun {
     }
 
     /// Makes history keep what is about to be replaced.
-    async fn mark_restore_points(&self) -> Result<()> {
+    async fn mark_restore_points(&self, reading: &SnapshotReader<'_>) -> Result<()> {
         let now = self.backups.writer.mark_time();
+        let is_in_place = reading.snapshot.own && self.request.to.is_none();
+        let back_to = if is_in_place { reading.snapshot.time } else { UnixMillis(0) };
+        let point = RestorePoint { by: self.by.clone(), back_to: Some(back_to) };
         for destination in self.selection.destinations() {
-            self.backups.history.policies.mark_restore_point(&destination, now).await.map_err(failed)?;
+            self.backups
+                .history
+                .policies
+                .mark_restore_point(&destination, now, &point)
+                .await
+                .map_err(failed)?;
         }
         Ok(())
     }

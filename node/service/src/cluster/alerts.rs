@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kepler_alerts::announced_status;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice, RosterMembers};
-use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
+use kepler_api::{AlertInfo, AlertList, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
 use kepler_base::clock::wall_clock;
 use kepler_offsite::email::EmailSettings;
 use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
@@ -17,6 +17,7 @@ use tracing::info;
 
 use crate::cluster::Cluster;
 use crate::cluster::address::{ClusterAddress, with_address};
+use crate::history::mass_deletions::MassDeletions;
 use crate::people::keys::Secrets;
 use crate::storage::{Names, Records, Responder, Storage};
 use crate::{AdminError, ReadError, random};
@@ -33,6 +34,7 @@ pub struct Alerts {
     cluster: Arc<Cluster>,
     address: Arc<ClusterAddress>,
     responder: Arc<Responder>,
+    mass_deletions: Arc<MassDeletions>,
 }
 
 impl Alerts {
@@ -41,9 +43,10 @@ impl Alerts {
         secrets: Arc<Secrets>,
         cluster: Arc<Cluster>,
         address: Arc<ClusterAddress>,
+        mass_deletions: Arc<MassDeletions>,
     ) -> Self {
         let Storage { handles, names, records, responder, .. } = storage.clone();
-        Self { handles, names, records, secrets, cluster, address, responder }
+        Self { handles, names, records, secrets, cluster, address, responder, mass_deletions }
     }
 
     pub(crate) async fn add(
@@ -110,6 +113,23 @@ impl Alerts {
         self.local().await
     }
 
+    /// The alerts with the recipients of their e-mail, and the muted keys.
+    pub(crate) async fn overview(&self) -> Result<AlertList, ReadError> {
+        let mut list = AlertList::default();
+        for Alert { info, sealed } in self.list().await? {
+            // An alert that cannot be decrypted is still listed, so that it can be removed.
+            if info.server.starts_with("smtp")
+                && let Ok(Some(url)) = self.secrets.try_unseal(&sealed).await
+                && let Some(settings) = EmailSettings::from_url(&String::from_utf8_lossy(&url))
+            {
+                list.recipients.insert(info.id.clone(), settings.recipient().to_owned());
+            }
+            list.alerts.push(info);
+        }
+        list.muted_keys = self.mass_deletions.muted().await?.iter().map(ToString::to_string).collect();
+        Ok(list)
+    }
+
     pub(crate) async fn remove(&self, id: &String) -> Result<(), AdminError> {
         self.find(id).await?;
         // The alert goes first: a watcher that still had it without its notices would announce everything again.
@@ -123,14 +143,14 @@ impl Alerts {
     /// Sends a test message from this node.
     pub(crate) async fn test(&self, id: &String) -> Result<(), AdminError> {
         let alert = self.find(id).await?;
-        let text = format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me);
-        let text = with_address(&text, &self.address.info());
+        let subject = format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me);
+        let text = with_address(&subject, &self.address.info());
         // A monitor takes a test for a success, which would clear a real alarm.
         let occasion = match announced_status(self.notices(id).await?) {
             HealthStatus::Ok => Occasion::Test,
             status => Occasion::News(status),
         };
-        deliver(&self.url(&alert).await?, Message { text: &text, occasion })
+        deliver(&self.url(&alert).await?, &subject, Message { text: &text, occasion })
             .await
             .map_err(|error| AdminError::Target(format!("send to {}: {error}", alert.info.server)))
     }
@@ -163,10 +183,10 @@ impl Alerts {
     }
 }
 
-/// Sends a message by the protocol that the URL's scheme names.
-async fn deliver(url: &str, message: Message<'_>) -> Result<(), DeliveryFailure> {
+/// Sends a message by the protocol that the URL's scheme names. Only an e-mail has a subject.
+async fn deliver(url: &str, subject: &str, message: Message<'_>) -> Result<(), DeliveryFailure> {
     match EmailSettings::from_url(url) {
-        Some(settings) => email::send(&settings, message.text).await,
+        Some(settings) => email::send(&settings, subject, message.text).await,
         None => webhook::post(url, message).await,
     }
 }

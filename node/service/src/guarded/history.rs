@@ -277,6 +277,27 @@ impl GuardedServices {
         Ok((api::Trash { files: page.files, prefixes: page.prefixes, next: page.next }, consistency))
     }
 
+    /// The mass deletions in the folders of which the caller sees all files and their history.
+    pub async fn mass_deletions(&self) -> Result<api::MassDeletions, HistoryError> {
+        self.check_history()?;
+        let access = self.history_access().await?;
+        let is_visible = |folder: &str, since| {
+            access.is_complete()
+                || self.caller.may_all(Right::Read, folder)
+                    && folder.parse().is_ok_and(|name| access.reaches(&name, since))
+        };
+        let mut list = api::MassDeletions::default();
+        list.deletions = self.services.mass_deletions.list(is_visible).boxed().await?;
+        if !access.is_complete() {
+            // It may have begun in a folder that the caller does not see.
+            for deletion in &mut list.deletions {
+                deletion.began_at =
+                    deletion.folders.iter().map(|part| part.restore_to).min().unwrap_or_default();
+            }
+        }
+        Ok(list)
+    }
+
     /// The policy of a folder, how far back its history reaches, and what `as_of` means there.
     pub async fn folder_history(
         &self,

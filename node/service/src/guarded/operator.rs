@@ -194,10 +194,8 @@ impl OperatorServices<'_> {
     }
 
     /// The alerts, without their URLs.
-    pub async fn alerts(&self) -> Result<api::Alerts, AdminError> {
-        Ok(api::Alerts {
-            alerts: self.services.alerts.list().await?.into_iter().map(|alert| alert.info).collect(),
-        })
+    pub async fn alerts(&self) -> Result<api::AlertList, AdminError> {
+        Ok(self.services.alerts.overview().boxed().await?)
     }
 
     pub async fn add_alert(&self, new: api::NewAlert) -> Result<api::AlertInfo, AdminError> {
@@ -215,5 +213,14 @@ impl OperatorServices<'_> {
 
     pub async fn remove_alert(&self, id: String) -> Result<(), AdminError> {
         self.services.alerts.remove(&id).boxed().await
+    }
+
+    /// Stops announcing the mass deletions of a key.
+    pub async fn mute_key(&self, id: String) -> Result<(), AdminError> {
+        self.services.mass_deletions.mute(&id).boxed().await
+    }
+
+    pub async fn unmute_key(&self, id: String) -> Result<(), AdminError> {
+        self.services.mass_deletions.unmute(&id).boxed().await
     }
 }

@@ -57,10 +57,15 @@ impl PolicyStore {
     }
 
     /// Makes thinning keep the versions of a name, or in a folder, that were current at `at`.
-    pub async fn mark_restore_point(&self, target: &str, at: UnixMillis) -> Result<(), WriteError> {
+    pub async fn mark_restore_point(
+        &self,
+        target: &str,
+        at: UnixMillis,
+        point: &RestorePoint,
+    ) -> Result<(), WriteError> {
         if self.0.past.is_on().await? {
             let key = RestorePointKey { target: target.to_owned(), at };
-            self.0.records.put(&key, &RestorePoint, Durability::Quorum).await?;
+            self.0.records.put(&key, point, Durability::Quorum).await?;
         }
         Ok(())
     }

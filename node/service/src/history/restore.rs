@@ -13,6 +13,7 @@ use kepler_base::tasks::Tasks;
 use kepler_catalog::seen::Seen;
 use kepler_records::history::as_of::{Doubt, Point, State};
 use kepler_records::history::restore::Change;
+use kepler_records::history::thinning::RestorePoint;
 use kepler_records::history::trail::previous;
 use kepler_records::history::{Folder, as_of};
 use kepler_records::procedure::{CallError as _, ErrorKind};
@@ -176,7 +177,9 @@ impl Restorer {
         };
         self.check_folder(&folder, moment.as_ref()).await?;
         if to.is_none() && !dry_run {
-            self.history.policies.mark_restore_point(folder.as_str(), at).await?;
+            let point =
+                RestorePoint { by: by.clone(), back_to: moment.as_ref().map(|moment| moment.as_of.time) };
+            self.history.policies.mark_restore_point(folder.as_str(), at, &point).await?;
             if let Some(moment) = &moment {
                 // A name whose history the caller does not see gets no files back.
                 let time = moment.as_of.time;
@@ -324,7 +327,8 @@ impl Restorer {
         let changed = RestoreChange::of(&change);
         if !dry_run {
             if changed.action == RestoreAction::Replace {
-                self.history.policies.mark_restore_point(changed.name.as_str(), at).await?;
+                let point = RestorePoint { by: by.clone(), back_to: Some(UnixMillis(0)) };
+                self.history.policies.mark_restore_point(changed.name.as_str(), at, &point).await?;
             }
             let mut plan = self.history.restore_rooms.plan(changed.name.as_str()).await?;
             plan.add(changed.name.clone(), changed.content.clone()).await?;

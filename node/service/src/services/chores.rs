@@ -64,6 +64,7 @@ pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
     sweep("change-sweep", "trims the change feed", |s| s.feed.sweep().err_into().boxed());
     sweep("approval-sweep", "deletes expired approvals of deletions", |s| s.approvals.sweep().boxed());
     sweep("sync-sweep", "forgets two-way syncs that have ended", |s| s.syncs.sweep().boxed());
+    sweep("deletion-sweep", "forgets old mass deletions", |s| s.mass_deletions.sweep().boxed());
     sweep("lock-sweep", "deletes expired WebDAV locks", |s| s.locks.sweep().boxed());
     sweep("move-sweep", "forgets partial moves that were never retried", |s| s.folders.sweep().boxed());
 }

@@ -188,6 +188,9 @@ does POST /v1/alerts {"url": "http://127.0.0.1:9/"}
 does POST /v1/email-alerts {"to": "a@home.test", "server": "127.0.0.1:9"}
 does POST /v1/alerts/a
 does DELETE /v1/alerts/a
+does PUT /v1/muted-keys/$DEVICE
+does DELETE /v1/muted-keys/$DEVICE
+open GET /v1/mass-deletions
 does DELETE /v1/records/$VERSION
 sees GET /dav/anna/a
 sees GET /dav/ben/../anna/a

@@ -4,10 +4,12 @@
 //! cursor that has expired, is another node's, was guessed, or is newer than a restored database. The log is never empty.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kepler_api::wire::{FeedChange, FeedChanges, FeedPosition};
 use kepler_catalog::storage::Survivor;
 use kepler_types::name::Name;
+use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
 use rusqlite::{Connection, Row, params};
 
@@ -29,7 +31,26 @@ const ROWS_AT_ONCE: i64 = 10_000;
 /// The oldest rows, which show whether there is anything to delete.
 const ROWS_AT_FIRST: i64 = 100;
 
+/// Where a reader without a cursor begins.
+#[derive(Clone, Copy, Debug)]
+pub struct FeedReplay {
+    pub cursor: FeedPosition,
+    /// The time of the last change before the reader started.
+    pub last_change: UnixMillis,
+    /// The time of the log's first row. In a young database, that is its creation.
+    pub log_began: UnixMillis,
+}
+
 impl CatalogTables {
+    /// Finds the changes from `span` before the last one that preceded `started`. It reads only those rows.
+    pub async fn replay_changes(
+        &self,
+        started: UnixMillis,
+        span: Duration,
+    ) -> Result<FeedReplay, DatabaseError> {
+        self.db.query(move |db| in_snapshot(db, |db| replay(db, started, span))).await
+    }
+
     /// Up to `limit` wanted names that changed after a cursor, or `None` if that is not valid. Without a cursor, an empty
     /// page at the end of the log.
     pub async fn changes(
@@ -93,6 +114,20 @@ fn page(
         more: cursor != end,
         has_caught_up: false,
     }))
+}
+
+fn replay(db: &Connection, started: UnixMillis, span: Duration) -> Result<FeedReplay, DatabaseError> {
+    let read = |row: &Row<'_>| Ok((cursor_of(row)?, row.get::<_, i64>(2)?));
+    let first = one(db, "SELECT number, tag, at FROM changes ORDER BY number LIMIT 1", [], read)?;
+    let first = first.ok_or_else(|| damaged("the log of changes"))?;
+    let last_before = |seconds: i64| {
+        let sql = "SELECT number, tag, at FROM changes WHERE at < ?1 ORDER BY number DESC LIMIT 1";
+        one(db, sql, [seconds], read).map(|found| found.unwrap_or(first))
+    };
+    let (_, last_change) = last_before(saturate(started.0 / 1_000))?;
+    let (cursor, _) = last_before(last_change.saturating_sub(saturate(span.as_secs())))?;
+    let time = |seconds: i64| UnixMillis(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000));
+    Ok(FeedReplay { cursor, last_change: time(last_change).min(started), log_began: time(first.1) })
 }
 
 /// The time is mixed in because a virtual machine that is restored with its memory repeats its random numbers.
@@ -164,6 +199,18 @@ mod tests {
         db.execute_batch("ROLLBACK").unwrap();
         append(&db, 2);
         assert!(read(&db, Some(lost)).is_none());
+    }
+
+    #[test]
+    fn a_replay_covers_the_last_changes_before_a_stop_however_long_that_was() {
+        let db = database();
+        append(&db, 5);
+        db.execute("UPDATE changes SET at = iif(number = 6, 9000, 100 * number)", []).unwrap();
+        let from = |started| replay(&db, UnixMillis(started), Duration::from_secs(150)).unwrap();
+        let found = from(8_000_000);
+        assert_eq!((found.cursor.number, found.last_change.0, found.log_began.0), (3, 500_000, 100_000));
+        assert!(read(&db, Some(found.cursor)).is_some());
+        assert_eq!(from(0).cursor.number, 1);
     }
 
     #[test]

@@ -143,3 +143,12 @@ endpoint! {
     example: r#"{"name": "photos/", "scope": "trash"}"#,
     success: "Progress and failures, one on each line, and then the `total`.",
 }
+
+endpoint! {
+    /// Lists the mass deletions and overwrites that can still be undone.
+    ///
+    /// A caller sees only the folders of which it may read everything.
+    pub struct ListMassDeletions;
+    Get "/v1/mass-deletions": Nothing => Json<api::MassDeletions>,
+    success: "The deletions, without those of muted keys.",
+}

@@ -138,7 +138,7 @@ endpoint! {
 endpoint! {
     /// Lists the alerts.
     pub struct ListAlerts;
-    Get "/v1/alerts": Nothing => Json<api::Alerts>,
+    Get "/v1/alerts": Nothing => Json<api::AlertList>,
     success: "The alerts and their states.",
 }
 
@@ -186,4 +186,28 @@ endpoint! {
     Delete "/v1/alerts/{id}": Nothing => Nothing,
     status: 204,
     success: "The alert is removed.",
+}
+
+endpoint! {
+    /// Stops announcing the mass deletions of a key.
+    #[derive(Default)]
+    pub struct MuteKey {
+        /// The key's id, or `root` for the API token.
+        pub id: String,
+    }
+    Put "/v1/muted-keys/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The key is muted.",
+}
+
+endpoint! {
+    /// Announces the mass deletions of a key again.
+    #[derive(Default)]
+    pub struct UnmuteKey {
+        /// The key's id, or `root` for the API token.
+        pub id: String,
+    }
+    Delete "/v1/muted-keys/{id}": Nothing => Nothing,
+    status: 204,
+    success: "The key is no longer muted.",
 }

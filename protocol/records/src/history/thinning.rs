@@ -19,8 +19,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use kepler_types::access::CallerId;
 use kepler_types::planted::Bug;
-use kepler_types::record::{Record, marker_encoding};
+use kepler_types::record::{EncodedRecord, Encoding, MalformedRecord, Record, TooLarge};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
 
@@ -82,16 +83,41 @@ pub enum Cause {
     Moved,
 }
 
-/// An extra restore point, which makes a restore undoable. Its key says everything.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RestorePoint;
+/// An extra restore point, which makes a restore undoable. Thinning needs only its key.
+///
+/// The fields tell the restore's writes from a mass deletion. Releases before 0.6 neither write nor read them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestorePoint {
+    /// The caller that restores.
+    pub by: Option<CallerId>,
+    /// The restore ends only versions that were written after this time. `None` if it ends none.
+    pub back_to: Option<UnixMillis>,
+}
 
 impl Record for RestorePoint {
     const PREFIX: &'static str = "history/restore-points/";
     type Key = RestorePointKey;
 }
 
-marker_encoding!(RestorePoint);
+impl Encoding for RestorePoint {
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
+        if let Some(by) = &self.by {
+            encoded.set("by", by.as_str())?;
+        }
+        if let Some(back_to) = self.back_to {
+            encoded.set("back-to", back_to.0.to_string())?;
+        }
+        Ok(encoded)
+    }
+
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
+        Ok(Self {
+            by: encoded.parse_optional("by")?,
+            back_to: encoded.parse_optional("back-to")?.map(UnixMillis),
+        })
+    }
+}
 
 /// Where and when a [`RestorePoint`] is.
 #[derive(Clone, Debug, PartialEq, Eq)]

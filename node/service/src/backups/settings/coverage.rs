@@ -21,7 +21,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     // In the attributes of its file.
     (BackedUp, &["VersionState"]),
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
-    (Manual("add your alerts again: `kepler alert add URL`, or with --email"), &["Alert"]),
+    (Manual("add your alerts again: `kepler alert add URL`, or with --email"), &["Alert", "MutedCaller"]),
     (
         Manual("if you used automatic https, turn it on again: `kepler https enable NAME`"),
         &["IssuedCertificate", "Renewal"],
@@ -39,7 +39,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     // They belong to links, to history and to the last ten minutes.
     (LeftOut, &["LinkSelection", "EditorSaves", "FormerKey", "TypedPassword", "SignInIssuer"]),
     // History is not backed up.
-    (LeftOut, &["Snapshot", "RestorePoint", "Eviction", "FolderEviction", "Author"]),
+    (LeftOut, &["Snapshot", "RestorePoint", "Eviction", "FolderEviction", "Author", "CallerDeletions"]),
     // Work in progress.
     (
         LeftOut,

@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use futures::future::select_all;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
 use kepler_alerts::{Check, Message, Occasion, WATCHERS, Watcher, check_period};
-use kepler_api::{AlertInfo, Durability, ProblemKind, SummaryReport};
+use kepler_api::{AlertInfo, Durability, MassDeletion, ProblemKind, SummaryReport};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::health::SelfDoubt;
@@ -34,6 +34,7 @@ struct Watch {
     alerts: Arc<Alerts>,
     watched: BTreeMap<String, WatchedAlert>,
     doubt: SelfDoubt,
+    deletions: Vec<MassDeletion>,
 }
 
 struct WatchedAlert {
@@ -49,7 +50,7 @@ struct WatchedAlert {
 impl Alerts {
     /// The worker that sends alerts and heartbeats.
     pub fn worker(self: Arc<Self>) -> impl Worker {
-        Watch { alerts: self, watched: BTreeMap::new(), doubt: SelfDoubt::default() }
+        Watch { alerts: self, watched: BTreeMap::new(), doubt: SelfDoubt::default(), deletions: Vec::new() }
     }
 
     /// The members that watch health. Members of an earlier release take turns among themselves.
@@ -99,11 +100,11 @@ impl Worker for Watch {
 impl Watch {
     /// Follows the records in this node's catalog.
     async fn read(&mut self) -> Result<()> {
-        let Self { alerts, watched, .. } = self;
-        let stored = alerts.local().await?;
+        let stored = self.alerts.local().await?;
+        let mut result = if stored.is_empty() { Ok(()) } else { self.read_deletions().await };
+        let Self { alerts, watched, deletions, .. } = self;
         watched.retain(|id, _| stored.iter().any(|alert| alert.info.id == *id));
         // One alert that cannot be read does not keep the others from being sent.
-        let mut result = Ok(());
         for alert in stored {
             let id = &alert.info.id;
             let read = async {
@@ -115,11 +116,22 @@ impl Watch {
                 };
                 watched.has_status = status.is_some();
                 watched.watcher.handle_records(notices, status.is_some_and(|status| status.value.is_open()));
+                watched.watcher.handle_deletions(deletions);
                 anyhow::Ok(())
             };
             result = result.and(read.await);
         }
         result
+    }
+
+    async fn read_deletions(&mut self) -> Result<()> {
+        let listed = self.alerts.mass_deletions.list(|_, _| true).await?;
+        if listed != self.deletions {
+            // A node that was away may have got a deletion before its notice. Without a majority it announces it anyway.
+            self.alerts.names.sync().await.ok();
+            self.deletions = listed;
+        }
+        Ok(())
     }
 
     async fn serve(&mut self, watchers: &[NodeId]) -> Result<()> {
@@ -190,7 +202,7 @@ impl WatchedAlert {
         let url = self.url.clone();
         let text = with_address(&message.text, &alerts.address.info());
         let task = tokio::spawn(async move {
-            deliver(&url, webhook::Message { text: &text, occasion }).await?;
+            deliver(&url, &message.subject, webhook::Message { text: &text, occasion }).await?;
             Ok(message)
         });
         self.delivery = Some(AbortOnDropHandle::new(task));

@@ -1,0 +1,58 @@
+//! Many files that one key has deleted or overwritten in a short time.
+
+use kepler_types::access::CallerId;
+use kepler_types::time::UnixMillis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// `GET /v1/mass-deletions`
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MassDeletions {
+    /// The newest first.
+    pub deletions: Vec<MassDeletion>,
+}
+
+/// The files that one key has deleted or overwritten in bulk within a day.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MassDeletion {
+    /// The key's id, `root` or `anyone`.
+    pub key: CallerId,
+    /// The person and the device in words, such as `anna (laptop)`.
+    pub author: String,
+    /// When it began.
+    pub began_at: UnixMillis,
+    /// One entry for each top-level folder, the one with the most files first.
+    pub folders: Vec<AffectedFolder>,
+}
+
+impl MassDeletion {
+    /// A deletion in these folders.
+    pub const fn new(
+        key: CallerId,
+        author: String,
+        began_at: UnixMillis,
+        folders: Vec<AffectedFolder>,
+    ) -> Self {
+        Self { key, author, began_at, folders }
+    }
+}
+
+/// The part of a mass deletion in one top-level folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct AffectedFolder {
+    /// The innermost folder that had all of these files; `/` for the whole store.
+    pub folder: String,
+    /// How many files were deleted or overwritten.
+    pub files: u64,
+    /// Whether any was deleted.
+    pub has_deleted: bool,
+    /// Whether any was overwritten.
+    pub has_overwritten: bool,
+    /// The `as_of` of a restore that undoes it.
+    pub restore_to: UnixMillis,
+    /// When history stops reaching back that far.
+    pub undo_until: UnixMillis,
+}
