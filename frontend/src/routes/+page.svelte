@@ -1,6 +1,7 @@
 <script lang="ts">
 	import Remedies from '$lib/components/health/Remedies.svelte';
 	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
+	import MassDeletions from '$lib/components/history/MassDeletions.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import OwnerLinks from '$lib/components/OwnerLinks.svelte';
 	import SetupReminder from '$lib/components/setup/SetupReminder.svelte';
@@ -19,6 +20,7 @@
 		</p>
 	</header>
 
+	{#if session.seesHistory}<MassDeletions />{/if}
 	<SummaryCard />
 	{#if session.operates && live.cluster}
 		{#if session.signedIn && !session.user}<SetupReminder />{/if}

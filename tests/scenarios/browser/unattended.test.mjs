@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { BIN } from '../../harness/browser/cluster.mjs';
+import { eventually } from '../../harness/browser/eventually.mjs';
 import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
 
@@ -120,20 +121,48 @@ test('an admin adds an e-mail alert, whose password a server without encryption 
 	const page = await open(browser, `${node.url}/settings?add-alert`, { allow: [/status of 424 .*\/v1\/alerts/] });
 	const dialog = page.getByRole('dialog');
 	await dialog.getByRole('radio', { name: /^E-mail/ }).check();
-	await dialog.getByLabel('Send to').fill('anna@home.test');
+	await dialog.getByLabel('Send to').fill('Anna <anna@home.test>');
 	await dialog.getByLabel('Mail server').fill(`127.0.0.1:${server.address().port}`);
 	await dialog.getByLabel('Mail password').fill('Tr0ub4dor');
 	await dialog.getByText('Send from another account').click();
 	await inspect(page, 'add-email-alert');
 	await dialog.getByRole('button', { name: 'Add and test' }).click();
-	const row = page.locator('[data-alert]').filter({ hasText: 'E-mail through' });
+	const row = page.locator('[data-alert]').filter({ hasText: 'E-mail to anna@home.test through' });
 	await row.getByText(/The test failed: .*the password was not sent/).waitFor();
 	assert.match(received, /^EHLO \S+\r\n$/);
 	await inspectIfFull(page, 'email-alert');
+	await page.reload();
+	await row.getByText('The last test failed').waitFor();
 
 	await row.getByRole('button', { name: /^Remove/ }).click();
 	await dialog.getByRole('button', { name: 'Remove' }).click();
 	await row.waitFor({ state: 'detached' });
+	assert.deepEqual(page.complaints, []);
+});
+
+test('Overview shows a mass deletion with the preview of its restore, and mutes its key', async () => {
+	await Promise.all(Array.from({ length: 200 }, (_, n) => node.put(`photos/2019/${n}.jpg`, `${n}`)));
+	const body = JSON.stringify({ name: '<b>laptop</b>', grants: ['read', 'write'].map((right) => ({ right, on: 'photos/' })) });
+	const key = await (await node.fetch('/v1/keys', { method: 'POST', body })).json();
+	const deleted = await node.fetch('/v1/folders/photos/2019/', { method: 'DELETE', headers: { Authorization: `Bearer ${key.id}.${key.secret}` } });
+	assert.equal(deleted.status, 200, await deleted.text());
+	await eventually('the deletion is listed', async () => (await node.json('/v1/mass-deletions')).deletions.length > 0);
+
+	const page = await open(browser, node.url);
+	const notice = page.getByTestId('mass-deletion');
+	await notice.getByText('The key <b>laptop</b> deleted 200 files in photos/2019.').waitFor();
+	await inspect(page, 'mass-deletion');
+	await notice.getByRole('link', { name: 'Preview the restore' }).click();
+	await page.getByRole('dialog').getByText('200 files will come back').waitFor();
+	await page.goBack();
+	await notice.getByRole('button', { name: 'Mute this key' }).click();
+	await notice.waitFor({ state: 'detached' });
+	await page.getByRole('link', { name: 'Settings' }).click();
+	await page.getByRole('button', { name: /^Unmute/ }).click();
+	await page.locator('[data-muted]').waitFor({ state: 'detached' });
+	await page.getByRole('link', { name: 'Overview' }).click();
+	await notice.getByRole('button', { name: 'Got it' }).click();
+	await notice.waitFor({ state: 'detached' });
 	assert.deepEqual(page.complaints, []);
 });
 

@@ -5,7 +5,7 @@ import type { AlertInfo, Alerts, NewAlert, NewEmailAlert } from './types';
 
 const path = (id: string): string => `/v1/alerts/${encodeURIComponent(id)}`;
 
-export const list = async (signal?: AbortSignal): Promise<AlertInfo[]> => (await json<Alerts>('/v1/alerts', { signal })).alerts;
+export const list = (signal?: AbortSignal): Promise<Alerts> => json('/v1/alerts', { signal });
 
 /** @throws {ApiError} with status 409 if another alert has the URL, or there are too many. */
 export const add = (alert: NewAlert): Promise<AlertInfo> => post('/v1/alerts', alert);
@@ -19,4 +19,9 @@ export async function test(id: string): Promise<void> {
 
 export async function remove(id: string): Promise<void> {
 	await request(path(id), { method: 'DELETE' });
+}
+
+/** Stops or resumes announcing the mass deletions of a key. */
+export async function setMuted(key: string, isMuted: boolean): Promise<void> {
+	await request(`/v1/muted-keys/${encodeURIComponent(key)}`, { method: isMuted ? 'PUT' : 'DELETE' });
 }

@@ -3,7 +3,7 @@ import { encodeName } from '$lib/format/names';
 import { post, query } from './client';
 import { jsonBody, whole, type Outcome, type Progress } from './folders';
 import { json, request } from './http';
-import type { FolderHistory, FolderUsage, HistoryUsages, Listing, NewPolicy, PurgeRequest, SnapshotInfo, Snapshots, Trash, Versions } from './types';
+import type { FolderHistory, FolderUsage, HistoryUsages, Listing, MassDeletion, MassDeletions, NewPolicy, PurgeRequest, SnapshotInfo, Snapshots, Trash, Versions } from './types';
 
 /** The node reads every record of a folder to add up its history, and may skip many to fill a page. */
 const SCAN_DEADLINE_MS = 120_000;
@@ -26,6 +26,9 @@ export const versions = (name: string, after: string | null, limit: number, sign
 	json(`/v1/versions/${encodeName(name)}${query({ after, limit, follow: 1 })}`, { signal });
 
 export const trash = (page: PageQuery, signal?: AbortSignal): Promise<Trash> => json(`/v1/trash${query({ ...page })}`, { signal, deadlineMs: SCAN_DEADLINE_MS });
+
+/** The mass deletions that the caller may see and that can still be undone, newest first. */
+export const massDeletions = async (signal?: AbortSignal): Promise<MassDeletion[]> => (await json<MassDeletions>('/v1/mass-deletions', { signal })).deletions;
 
 /** A page of a folder at a time or in a snapshot. */
 export const listAsOf = (page: PageQuery, asOf: string, signal?: AbortSignal): Promise<Listing> =>

@@ -4,6 +4,7 @@ import type { components } from '../../../generated/api';
 type Schemas = components['schemas'];
 
 export type Accepted = Schemas['Accepted'];
+export type AffectedFolder = Schemas['AffectedFolder'];
 export type AlertInfo = Schemas['AlertInfo'];
 export type Alerts = Schemas['Alerts'];
 export type ArchiveLink = Schemas['ArchiveLink'];
@@ -62,6 +63,8 @@ export type Listing = Schemas['Listing'];
 export type Located = Schemas['Located'];
 export type MachinePresence = Schemas['MachinePresence'];
 export type LoginInfo = Schemas['LoginInfo'];
+export type MassDeletion = Schemas['MassDeletion'];
+export type MassDeletions = Schemas['MassDeletions'];
 export type Me = Schemas['Me'];
 export type Member = Schemas['MemberInfo'];
 export type MemberStatus = Schemas['State'];

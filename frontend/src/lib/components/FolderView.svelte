@@ -20,6 +20,7 @@
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import NewEntryDialog from './NewEntryDialog.svelte';
 	import QuotaMeter from './QuotaMeter.svelte';
+	import MassDeletions from './history/MassDeletions.svelte';
 	import ReadOnlyNotice from './ReadOnlyNotice.svelte';
 	import SharingBadges from './SharingBadges.svelte';
 	import UploadZone from './UploadZone.svelte';
@@ -111,6 +112,8 @@
 	</header>
 
 	{#if session.may('add', prefix)}<ReadOnlyNotice />{/if}
+	<!-- A member has no overview. -->
+	{#if session.isMember && prefix === session.startFolder}<MassDeletions />{/if}
 
 	<section class="card">
 		<FolderTools {selection}>

@@ -1,7 +1,7 @@
 /** The addresses of the history pages, and history in plain words. */
-import type { FolderHistory } from '$lib/api';
+import type { AffectedFolder, FolderHistory } from '$lib/api';
 import { localIso, plural } from './format';
-import { base, folder, folderHref, isFolder, shortName } from './names';
+import { base, folder, folderHref, isFolder, shortName, visible } from './names';
 
 export { minute } from './format';
 
@@ -11,6 +11,15 @@ export const trashHref = (prefix: string): string => `${folderHref(prefix)}?tras
 export const historyHref = (prefix: string): string => `${folderHref(prefix)}?history`;
 /** The page of a folder at a time or in a snapshot. */
 export const pastHref = (prefix: string, asOf: string): string => `${folderHref(prefix)}?at=${encodeURIComponent(asOf)}`;
+
+/** The same page, with the preview of its restore open. */
+export const restoreHref = (prefix: string, asOf: string): string => `${pastHref(prefix, asOf)}&restore`;
+
+/** `anna (laptop) deleted 1,200 files in photos/2019.` */
+export function massDeletion(author: string, { folder, files, has_deleted, has_overwritten }: AffectedFolder): string {
+	const verb = !has_overwritten ? 'deleted' : has_deleted ? 'deleted or overwrote' : 'overwrote';
+	return visible(`${author} ${verb} ${plural(files, 'file')}${folder === '/' ? '' : ` in ${folder.slice(0, -1)}`}.`);
+}
 
 /** What a folder is called in a sentence. */
 export const folderTitle = (prefix: string): string => (prefix === '' ? 'all files' : shortName(prefix));

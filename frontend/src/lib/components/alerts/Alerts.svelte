@@ -4,7 +4,8 @@
 	import { SvelteMap } from 'svelte/reactivity';
 	import { api, type AlertInfo } from '$lib/api';
 	import { deliveryProblems, isEmail, schedule } from '$lib/format/alerts';
-	import { testAlert } from '$lib/state/alert-tests';
+	import { failedAlerts, testAlert } from '$lib/state/alert-tests';
+	import { authors } from '$lib/state/authors.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { dropQuery } from '$lib/state/query';
 	import { Remote } from '$lib/state/remote.svelte';
@@ -24,6 +25,10 @@
 	let dialog = $state.raw<{ kind: 'add' } | { kind: 'remove'; alert: AlertInfo } | null>(untrack(() => adding) ? { kind: 'add' } : null);
 
 	onMount(() => alerts.start());
+	$effect(() => {
+		const keys = alerts.value?.muted_keys ?? [];
+		untrack(() => void authors.learn(keys));
+	});
 
 	const nameOf = ({ heartbeat, id }: AlertInfo) => `${heartbeat ? 'Heartbeat' : 'Alert'} ${id}`;
 
@@ -52,15 +57,20 @@
 		tests.delete(alert.id);
 		await alerts.load();
 	}
+
+	async function unmute(key: string): Promise<void> {
+		await api.alerts.setMuted(key, false).catch((error: unknown) => toasts.fail('The key is still muted', error));
+		await alerts.load();
+	}
 </script>
 
 <section class="card" aria-label="Alerts">
 	<header>
 		<h2>Alerts</h2>
-		<button class="button small" class:primary={alerts.value?.length === 0} onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" size={16} />Add an alert</button>
+		<button class="button small" class:primary={alerts.value?.alerts.length === 0} onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" size={16} />Add an alert</button>
 	</header>
 	<Loaded remote={alerts}>
-		{#snippet children(all)}
+		{#snippet children({ alerts: all, recipients = {}, muted_keys: mutedKeys = [] })}
 			<ul class="card-rows">
 				{#each all as alert (alert.id)}
 					{@const tested = tests.get(alert.id)}
@@ -68,7 +78,7 @@
 					<li data-alert={alert.id}>
 						<div class="row wrap">
 							<div class="description">
-								<h3>{isEmail(alert) ? `E-mail through ${alert.server}` : alert.server}</h3>
+								<h3 class="break">{isEmail(alert) ? `E-mail ${recipients[alert.id] ? `to ${recipients[alert.id]} ` : ''}through ${alert.server}` : alert.server}</h3>
 								<p class="muted">{nameOf(alert)}, {schedule(alert)}</p>
 							</div>
 							<div class="row">
@@ -80,7 +90,9 @@
 							{#if tested?.busy}
 								<p class="notice tone-plain"><Icon name="wait" />Sending a test…</p>
 							{:else if tested?.error}
-								<p class="notice tone-bad break"><Icon name="warn" />The test failed: {tested.error}</p>
+								<p class="notice tone-bad break" {@attach (line) => line.scrollIntoView({ block: 'nearest' })}><Icon name="warn" />The test failed: {tested.error}</p>
+							{:else if failedAlerts.has(alert.id)}
+								<p class="notice tone-bad"><Icon name="warn" />The last test failed, so messages may not arrive.</p>
 							{:else if tested}
 								<p class="notice tone-good"><Icon name="check" />{isEmail(alert) ? 'The mail server accepted the test. Check your inbox and your spam folder.' : 'The receiver accepted the test.'}</p>
 							{/if}
@@ -89,6 +101,12 @@
 					</li>
 				{:else}
 					<li class="muted">There is no alert, so you will not be told when something breaks.</li>
+				{/each}
+				{#each mutedKeys as key (key)}
+					<li class="row wrap" data-muted={key}>
+						<p class="description break">Mass deletions{key === 'root' ? ' with the API token' : authors.by(key)} are not announced. <code>{key}</code></p>
+						<button class="button small" aria-label="Unmute {key}" onclick={() => void unmute(key)}>Unmute</button>
+					</li>
 				{/each}
 			</ul>
 		{/snippet}

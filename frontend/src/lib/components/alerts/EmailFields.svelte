@@ -8,7 +8,7 @@
 
 <div class="field">
 	<label class="label" for="{id}-to">Send to</label>
-	<input id="{id}-to" class="input" type="email" required autocomplete="email" bind:value={form.to} />
+	<input id="{id}-to" class="input" inputmode="email" required autocomplete="email" autocapitalize="off" spellcheck="false" bind:value={form.to} />
 </div>
 <div class="field">
 	<label class="label" for="{id}-server">Mail server</label>
@@ -18,7 +18,7 @@
 <div class="field">
 	<label class="label" for="{id}-password">Mail password</label>
 	<input id="{id}-password" class="input" type="password" autocomplete="new-password" aria-describedby="{id}-secret" bind:value={form.password} />
-	<p id="{id}-secret" class="hint">Many providers need an app password. It is stored encrypted, and never shown again. Leave it empty if the server needs none.</p>
+	<p id="{id}-secret" class="hint">Many providers need an app password, and Outlook.com takes none. It is stored encrypted, and never shown again. Leave it empty if the server needs none.</p>
 </div>
 <details>
 	<summary>Send from another account</summary>

@@ -1,6 +1,6 @@
 <!-- A folder as it was at a time or in a snapshot. -->
 <script lang="ts">
-	import { onMount } from 'svelte';
+	import { onMount, untrack } from 'svelte';
 	import { api, ApiError } from '$lib/api';
 	import { modified } from '$lib/format/meta';
 	import { bytes, dateTime } from '$lib/format/format';
@@ -17,8 +17,8 @@
 	import Problems from './Problems.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 
-	/** `at` is a time or a snapshot, as the API accepts it. */
-	const { prefix, at }: { prefix: string; at: string } = $props();
+	/** `at` is a time or a snapshot, as the API accepts it. `previews` opens the folder's restore at once. */
+	const { prefix, at, previews = false }: { prefix: string; at: string; previews?: boolean } = $props();
 
 	const REFUSALS: Record<string, string> = { 'before-history': 'The history of this folder does not reach back that far', 'history-off': 'History is off' };
 
@@ -28,7 +28,7 @@
 		return { asOf, incomplete, mayBeStale, list: await readPast(prefix, asOf.token, signal) };
 	});
 	const refusal = $derived(past.error instanceof ApiError ? REFUSALS[past.error.kind] : undefined);
-	let restoring = $state<string | null>(null);
+	let restoring = $state<string | null>(untrack(() => (previews && session.may('write', prefix) ? prefix : null)));
 
 	onMount(() => past.start());
 

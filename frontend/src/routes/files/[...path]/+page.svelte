@@ -15,7 +15,7 @@
 </script>
 
 {#key prefix}
-	{#if at}{#key at}<PastFolder {prefix} {at} />{/key}
+	{#if at}{#key at}<PastFolder {prefix} {at} previews={page.url.searchParams.has('restore')} />{/key}
 	{:else if page.url.searchParams.has('trash')}<TrashView {prefix} />
 	{:else if page.url.searchParams.has('history')}<HistoryView {prefix} />
 	{:else if page.url.searchParams.has('recent')}<RecentView />

@@ -27,7 +27,7 @@
 	const backups = new Remote(api.backups.list);
 	const alerts = new Remote(api.alerts.list);
 	const isKnown = $derived(!!live.cluster && [backups, alerts].every(({ value, error }) => value !== null || error !== null));
-	const hasTestedAlert = $derived(!!alerts.value?.some(({ id }) => testedAlerts.has(id)));
+	const hasTestedAlert = $derived(!!alerts.value?.alerts.some(({ id }) => testedAlerts.has(id)));
 	const done = $derived(doneSteps(users.value ?? [], live.summary, backups.value ?? [], hasTestedAlert));
 	const open = $derived(SETUP_STEPS.filter(({ id }) => !done[id]));
 	const asked = $derived(page.url.searchParams.get('step'));
@@ -65,7 +65,7 @@
 				{:else if step.id === 'alert'}
 					<p class="muted">Get a message when a machine stops, a disk fills or a backup is late. The ntfy app shows it on your phone, and needs no account.</p>
 					<Alerts adding={false} />
-					{#if alerts.value?.length && !done.alert}<p class="hint">This step is done once a test from this device has arrived.</p>{/if}
+					{#if alerts.value?.alerts.length && !done.alert}<p class="hint">This step is done once a test from this device has arrived.</p>{/if}
 				{:else}<PeopleStep users={all} onchange={() => void users.load()} />{/if}
 				<p class="row">
 					{#if previous}<a class="button bare" href={stepHref(previous.id)}>Back</a>{/if}
