@@ -460,7 +460,8 @@ impl<'a> Session<'a> {
             }
         }
         self.add_unread_files(&mut entries)?;
-        shared_folders::adopt_copies(state, &self.reader, &mut entries)?;
+        let is_read = |folder: &str| self.reader.has_read(folder);
+        shared_folders::adopt_copies(state, &self.reader.moves, is_read, &mut entries)?;
         shared_folders::add_markers(state, &self.reader.moves, &mut entries)?;
         Ok(entries)
     }

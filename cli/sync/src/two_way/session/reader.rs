@@ -125,6 +125,11 @@ impl<'a> Reader<'a> {
         Ok(client)
     }
 
+    /// Whether the scans have read every file in a local folder.
+    pub fn has_read(&self, folder: &str) -> bool {
+        !self.waiting.files().chain(self.unknown.unreadable.keys()).any(|path| path.starts_with(folder))
+    }
+
     /// Whether the key may write this path, as far as that is known.
     pub fn may_write(&self, path: &str) -> bool {
         self.access.as_ref().is_none_or(|access| access.may_write(path))
@@ -179,7 +184,7 @@ impl<'a> Reader<'a> {
         self.awaits_move = !held.is_empty() || self.moves.has_renames() && !self.moves.running.is_empty();
         let mut found = paths.iter().map(|path| state.entry(path)).collect::<Result<Vec<_>>>()?;
         self.follow_local_renames(&mut found)?;
-        shared_folders::accept_namesakes(state, self, &mut found)?;
+        shared_folders::accept_namesakes(state, &self.moves, |folder| self.has_read(folder), &mut found)?;
         let whole_folders = folders_to_plan(&found, &self.moves);
         self.add_passengers(&mut found, &whole_folders, busy)?;
         for at in kepler_sync::reconcile(&mut found, &self.moves) {

@@ -3,14 +3,18 @@
 use anyhow::Result;
 use kepler_sync::{Entry, Moves, namesakes, unchanged_copies};
 
-use super::reader::Reader;
 use crate::two_way::state::State;
 
 /// Accepts the unchanged copies of shared folders. Neither an empty folder nor one with unread files is known to be a copy.
-pub fn adopt_copies(state: &State, reader: &Reader<'_>, entries: &mut [Entry]) -> Result<()> {
-    for at in unchanged_copies(entries, &reader.moves) {
+pub fn adopt_copies(
+    state: &State,
+    moves: &Moves,
+    is_read: impl Fn(&str) -> bool,
+    entries: &mut [Entry],
+) -> Result<()> {
+    for at in unchanged_copies(entries, moves) {
         let folder = &mut entries[at];
-        if is_read(reader, &folder.path) && state.synchronized_names(&folder.path)? > 1 {
+        if is_read(&folder.path) && state.synchronized_names(&folder.path)? > 1 {
             folder.adopt_local_folder();
             state.update(&folder.path, Entry::adopt_local_folder)?;
         }
@@ -19,11 +23,16 @@ pub fn adopt_copies(state: &State, reader: &Reader<'_>, entries: &mut [Entry]) -
 }
 
 /// Accepts the namesakes of shared folders that would give their members nothing new, or that were merged before.
-pub fn accept_namesakes(state: &State, reader: &Reader<'_>, entries: &mut [Entry]) -> Result<()> {
-    for at in namesakes(entries, &reader.moves) {
+pub fn accept_namesakes(
+    state: &State,
+    moves: &Moves,
+    is_read: impl Fn(&str) -> bool,
+    entries: &mut [Entry],
+) -> Result<()> {
+    for at in namesakes(entries, moves) {
         let folder = &entries[at].path;
         let mut inside = entries[at..].iter().take_while(|entry| entry.path.starts_with(folder));
-        let has_nothing_new = is_read(reader, folder) && !inside.any(Entry::is_unsent);
+        let has_nothing_new = is_read(folder) && !inside.any(Entry::is_unsent);
         if has_nothing_new || state.synchronized_names(folder)? > 0 {
             entries[at].accept_namesake();
             state.put(&entries[at])?;
@@ -45,9 +54,4 @@ pub fn add_markers(state: &State, moves: &Moves, entries: &mut Vec<Entry>) -> Re
         }
     }
     Ok(())
-}
-
-fn is_read(reader: &Reader<'_>, folder: &str) -> bool {
-    let mut unread = reader.waiting.files().chain(reader.unknown.unreadable.keys());
-    !unread.any(|path| path.starts_with(folder))
 }
