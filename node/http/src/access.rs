@@ -117,7 +117,7 @@ impl Default for AccessControl {
 enum PresentedCredentials {
     /// A valid API token.
     Token,
-    /// No credentials, or a valid ticket of `root`; the caller needs no further check.
+    /// A caller that needs no lookup: on a node without tokens, for an anonymous read, or by a ticket of `root`.
     Open(Caller),
     /// A key that still has to be looked up, with its secret.
     Key(KeyId, String),
@@ -143,7 +143,7 @@ pub async fn identify(
     }
     let authenticator = &shared.services.keys.authenticator;
     let presented = classify(head, arrival, &shared.config.access.0.read())?;
-    let proved = matches!(presented, PresentedCredentials::Token | PresentedCredentials::Key(..));
+    let has_authorization = matches!(presented, PresentedCredentials::Token | PresentedCredentials::Key(..));
     let caller = match presented {
         PresentedCredentials::Token => Caller::root(),
         PresentedCredentials::Open(caller) => caller,
@@ -164,7 +164,7 @@ pub async fn identify(
     if !arrival.admits(&caller) {
         return Err(Failure::forbidden(HOME_ONLY));
     }
-    if !proved {
+    if !has_authorization {
         check_sender(head, resource)?;
     }
     if let Some(id) = caller.id.key()
@@ -319,9 +319,9 @@ fn suits_temporary_key(head: &Parts, resource: Option<Resource>, id: &KeyId) -> 
         || head.uri.path() == RevokeKey { id: id.clone() }.target()
 }
 
-/// What no foreign page can send is demanded where a browser would ask for it without a word.
+/// Requires `Kepler-Client` on a POST and on a verification, to prevent cross-site requests.
 fn check_sender(head: &Parts, resource: Option<Resource>) -> Result<(), Failure> {
-    // It only reads, but so much that it is guarded like what writes.
+    // A verification only reads, but is costly.
     let guarded = head.method == Method::POST || resource.is_some_and(Resource::is::<VerifyChunks>);
     if guarded && !head.headers.contains_key("kepler-client") {
         return Err(Failure::new(
@@ -376,8 +376,7 @@ fn invalid(detail: &str) -> Failure {
     Failure::unauthorized(detail, "Bearer realm=\"kepler\", error=\"invalid_token\"")
 }
 
-/// The token that a request shows. On the drive that may be a name and a password: browsers send those along by themselves
-/// once they know them, so nowhere else.
+/// The request's token. Only WebDAV accepts Basic authentication, because browsers resend it automatically.
 fn presented<'a>(head: &Parts, value: &'a [u8]) -> Option<Cow<'a, [u8]>> {
     if let Some(token) = bearer(value) {
         return Some(token.into());

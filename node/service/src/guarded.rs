@@ -1,4 +1,5 @@
-//! The services as one caller may use them. All permissions are checked here, and gateways call nothing else.
+//! The services as one caller may use them. All permissions are checked here.
+//! Gateways bypass it only to authenticate a request and to sign in.
 //!
 //! A name that the caller may not read is reported as not found. A name that it may not write is refused. Facts about the
 //! cluster are open to every authenticated caller, except for the names in them.

@@ -156,7 +156,7 @@ pub struct Key {
     /// The password of a link that has one.
     #[n(6)]
     pub password: Option<PasswordHash>,
-    /// The files and folders that a link is bound to, each with the token of its first version; `None` until it is first
+    /// The files and folders that a link is bound to, each with its identity (`Version::file`); `None` until it is first
     /// bound.
     #[n(7)]
     pub targets: Option<BTreeMap<Name, String>>,

@@ -1,4 +1,5 @@
-//! Adds, changes and removes users. Their keys follow at once, because each use of a key reads its user.
+//! Adds, changes and removes users. Their keys follow, because a key's check reads its user.
+//! Other nodes apply a change when their cache of that check expires.
 
 mod welcomes;
 
@@ -197,7 +198,7 @@ impl Accounts {
 
     /// Revokes the keys that have no permission left, so that a later change does not revive them.
     pub(super) async fn revoke_useless(&self, user: &User) {
-        self.known.forget_all();
+        self.known.forget_permissions();
         if let Err(error) = self.try_revoke_useless(user).await {
             warn!(%error, user = %user.name, "could not revoke all keys that have no permission left");
         }

@@ -92,6 +92,7 @@ impl Authenticator {
             return Ok(known);
         }
         if id.kind() == KeyKind::Link {
+            // This binds a link of an earlier release, or revokes it if its target is missing.
             self.links.bind_stored(id).await;
         }
         let key = self.key(id).await?;

@@ -158,7 +158,7 @@ impl SharedFolders {
 
     /// Makes this node look at the markers again, after one may have been deleted.
     pub(crate) fn forget_folders(&self) {
-        self.known.forget_all();
+        self.known.forget_permissions();
     }
 
     /// Records which folders were deleted, and deletes the records that have long been unused.
@@ -206,7 +206,7 @@ impl SharedFolders {
             Ok(Some(folder))
         };
         let updated = Box::pin(self.procedures.update(folder.id, change)).await;
-        self.known.forget_all();
+        self.known.forget_permissions();
         updated
     }
 

@@ -157,6 +157,7 @@ impl KeyIssuer {
         let shown: Vec<Key> = scan.records.into_iter().map(|stored| stored.value).filter(is_shown).collect();
         let mut aliases = self.aliases().await?;
         for key in shown {
+            // `has_ended` checks only the expiry.
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.key_records.is_revoked(&key.id).await?,
                 false => match self.authenticator.key(&key.id).await {

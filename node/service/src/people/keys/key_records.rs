@@ -133,7 +133,7 @@ impl KeyRecords {
             }
             written => drop(written?),
         }
-        self.known.forget_all();
+        self.known.forget_permissions();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
         let records = self.records.clone();
         let id = id.clone();

@@ -155,7 +155,7 @@ impl KnownKeys {
         self.0.lock().public = Some((now, grants));
     }
 
-    /// What a key may do, None within where it is none, and none at all where that has to be read.
+    /// A key's permissions: `None` on a cache miss, and `Some(None)` if the key was refused.
     pub fn caller(&self, id: &KeyId, now: Instant) -> Option<Option<Caller>> {
         let mut known = self.0.lock();
         known.callers.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, caller)| caller.clone())
@@ -205,8 +205,8 @@ impl KnownKeys {
         known.public = None;
     }
 
-    /// A key was revoked here, and with it those that it created.
-    pub fn forget_all(&self) {
+    /// Drops all cached permissions, for a change that can affect many keys. The secrets stay cached.
+    pub fn forget_permissions(&self) {
         let mut known = self.0.lock();
         known.callers.clear();
         known.people.clear();

@@ -60,7 +60,7 @@ impl KeyReset {
         let has_keys = !ids.is_empty();
         let revocations = stream::iter(ids).map(|id| self.revoke_durably(id));
         revocations.buffer_unordered(CONCURRENT_REVOCATIONS).try_collect::<()>().await?;
-        self.known.forget_all();
+        self.known.forget_permissions();
         Ok(has_keys)
     }
 

@@ -91,6 +91,6 @@ impl KeyRecords {
 
     pub(in crate::people::keys) fn end_temporary(&self, id: &KeyId) {
         self.known.temporary().remove(id);
-        self.known.forget_all();
+        self.known.forget_permissions();
     }
 }
