@@ -58,7 +58,7 @@ impl fmt::Debug for RotationPlan {
     }
 }
 
-/// A call of `/kepler/operations/1`. The answer is a `Result<(), String>`.
+/// A call of `/kepler/operations/1`. The answer is a `Result<(), RoundRefusal>`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RoundRequest {
     /// Save this round, and use its secrets.
@@ -67,14 +67,24 @@ pub enum RoundRequest {
 }
 
 /// Why a member does not enter a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum RoundRefusal {
     /// The sender's identity key is not pinned.
     #[error("the sender is not among the machines that stay")]
+    #[n(0)]
     Stranger,
     /// The round does not follow the saved one.
     #[error("it has missed a round, or has begun another lock-out")]
+    #[n(1)]
     OutOfOrder,
+    /// A later plan has replaced this one, which can never finish.
+    #[error("another lock-out was begun meanwhile")]
+    #[n(2)]
+    Superseded,
+    /// The member could not be reached, or could not save or use the secrets.
+    #[error("{0}")]
+    #[n(3)]
+    Failed(#[n(0)] String),
 }
 
 /// What a member has saved of its latest lock-out.
@@ -199,7 +209,7 @@ impl MemberSecrets {
                 }
                 Ok(state)
             }
-            Some(state) if state.replaces(&plan.cluster_key) => Err(RoundRefusal::OutOfOrder),
+            Some(state) if state.replaces(&plan.cluster_key) => Err(RoundRefusal::Superseded),
             earlier if round == Round::Accept => {
                 let mut replaced = earlier.map(|state| state.replaced).unwrap_or_default();
                 replaced

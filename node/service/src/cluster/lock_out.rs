@@ -13,7 +13,7 @@ use kepler_catalog::roster::Roster;
 use kepler_net::swarm::Service;
 use kepler_replication::Handles;
 use kepler_types::level;
-use kepler_types::lock_out::{RotationPlan, Round, RoundRequest};
+use kepler_types::lock_out::{RotationPlan, Round, RoundRefusal, RoundRequest};
 use kepler_types::node_id::NodeId;
 use tokio::time::Instant;
 
@@ -49,12 +49,11 @@ impl LockOutCoordinator {
     async fn run_step(&self, request: &LockOutRequest) -> Result<LockOutProgress, AdminError> {
         let plan = match request.step {
             LockOutStep::Preview => return Ok(progress(&self.staying(request).await?)),
-            LockOutStep::Accept => self.plan(request).await?,
+            LockOutStep::Accept => return Ok(progress(&self.accept(request).await?)),
             _ => self.begun_plan(request)?,
         };
         let mut progress = progress(&plan.staying);
         match request.step {
-            LockOutStep::Accept => self.run_round(&plan, Round::Accept).await?,
             LockOutStep::Send => self.run_round(&plan, Round::Send).await?,
             LockOutStep::Remove => progress.not_removed = self.remove(&plan, request.lost).await?,
             LockOutStep::Retire => self.run_round(&plan, Round::Retire).await?,
@@ -133,21 +132,31 @@ impl LockOutCoordinator {
         Ok(())
     }
 
-    /// The unfinished plan, or else one with new secrets: a machine that no longer stays may know those of the former.
-    async fn plan(&self, request: &LockOutRequest) -> Result<RotationPlan, AdminError> {
+    /// Runs the first round of the unfinished plan, or else of one with new secrets. Returns the members that stay.
+    async fn accept(&self, request: &LockOutRequest) -> Result<Identities, AdminError> {
         let staying = self.staying(request).await?;
         if progress(&staying).identities != request.identities {
             return Err(conflict("the machines have changed since the preview"));
         }
-        match self.begun_plan(request) {
-            Ok(plan) if plan.staying == staying => Ok(plan),
-            _ => Ok(RotationPlan {
-                stolen: request.stolen.clone(),
-                staying,
-                cluster_key: hex::encode(random::bytes::<32>()?),
-                api_token: hex::encode(random::bytes::<24>()?),
-            }),
+        // A machine that no longer stays may know the secrets of the unfinished plan.
+        if let Ok(plan) = self.begun_plan(request)
+            && plan.staying == staying
+        {
+            match self.run_round(&plan, Round::Accept).await {
+                // Lock-outs that begin together can supersede each other on different members.
+                Err(RoundFailure { refusal: RoundRefusal::Superseded, .. }) => {}
+                Err(failure) => return Err(failure.into()),
+                Ok(()) => return Ok(staying),
+            }
         }
+        let plan = RotationPlan {
+            stolen: request.stolen.clone(),
+            staying,
+            cluster_key: hex::encode(random::bytes::<32>()?),
+            api_token: hex::encode(random::bytes::<24>()?),
+        };
+        self.run_round(&plan, Round::Accept).await?;
+        Ok(plan.staying)
     }
 
     fn begun_plan(&self, request: &LockOutRequest) -> Result<RotationPlan, AdminError> {
@@ -158,7 +167,7 @@ impl LockOutCoordinator {
     }
 
     /// This node begins first and finishes last, so a repeat here always finds the plan.
-    async fn run_round(&self, plan: &RotationPlan, round: Round) -> Result<(), AdminError> {
+    async fn run_round(&self, plan: &RotationPlan, round: Round) -> Result<(), RoundFailure> {
         let me = self.handles.me;
         if round == Round::Accept {
             self.deliver(me, plan, round).await?;
@@ -172,13 +181,19 @@ impl LockOutCoordinator {
         Ok(())
     }
 
-    async fn deliver(&self, node: NodeId, plan: &RotationPlan, round: Round) -> Result<(), AdminError> {
-        let delivered = retry(|| self.deliver_once(node, plan, round).boxed()).await;
-        delivered.map_err(|why| conflict(format!("{node} did not take the new secrets: {why}")))
+    async fn deliver(&self, node: NodeId, plan: &RotationPlan, round: Round) -> Result<(), RoundFailure> {
+        let attempt = || self.deliver_once(node, plan, round).boxed();
+        let delivered = retry(attempt, |refusal| *refusal != RoundRefusal::Superseded).await;
+        delivered.map_err(|refusal| RoundFailure { node, refusal })
     }
 
-    async fn deliver_once(&self, node: NodeId, plan: &RotationPlan, round: Round) -> Result<(), String> {
-        let identity = *plan.staying.get(&node).ok_or("it is not among the machines that stay")?;
+    async fn deliver_once(
+        &self,
+        node: NodeId,
+        plan: &RotationPlan,
+        round: Round,
+    ) -> Result<(), RoundRefusal> {
+        let identity = *plan.staying.get(&node).ok_or(RoundRefusal::Stranger)?;
         let request = RoundRequest::Enter(plan.clone(), round);
         if node == self.handles.me {
             return self.rounds.answer(identity, request).await;
@@ -186,13 +201,16 @@ impl LockOutCoordinator {
         let body = minicbor::to_vec(request).expect("a request of ours encodes");
         let answer =
             self.handles.swarm.call_pinned(node, identity, Service::Operations, &body, ANSWER_WITHIN);
-        let answer = answer.await.map_err(|error| error.to_string())?;
-        minicbor::decode::<Result<(), String>>(&answer).map_err(|error| error.to_string())?
+        let answer = answer.await.map_err(|error| RoundRefusal::Failed(error.to_string()))?;
+        minicbor::decode::<Result<(), RoundRefusal>>(&answer)
+            .map_err(|error| RoundRefusal::Failed(error.to_string()))?
     }
 
     /// Forgets the stolen machines. A majority can retire the old key without that, so it only gets the cause of a failure.
     async fn remove(&self, plan: &RotationPlan, lost: bool) -> Result<Option<String>, AdminError> {
-        let Err(why) = retry(|| self.remove_once(plan, lost).boxed()).await else { return Ok(None) };
+        let Err(why) = retry(|| self.remove_once(plan, lost).boxed(), |_| true).await else {
+            return Ok(None);
+        };
         let roster = self.cluster.recoder().roster()?;
         if is_majority(&plan.staying, &roster) { Ok(Some(why)) } else { Err(conflict(why)) }
     }
@@ -212,13 +230,29 @@ impl LockOutCoordinator {
     }
 }
 
-async fn retry<F: Future<Output = Result<(), String>>>(attempt: impl Fn() -> F) -> Result<(), String> {
+/// A member that has not entered a round.
+struct RoundFailure {
+    node: NodeId,
+    refusal: RoundRefusal,
+}
+
+impl From<RoundFailure> for AdminError {
+    fn from(RoundFailure { node, refusal }: RoundFailure) -> Self {
+        conflict(format!("{node} did not take the new secrets: {refusal}"))
+    }
+}
+
+async fn retry<E, F: Future<Output = Result<(), E>>>(
+    attempt: impl Fn() -> F,
+    is_temporary: fn(&E) -> bool,
+) -> Result<(), E> {
     let begun = Instant::now();
     loop {
         match attempt().await {
-            Err(_) if begun.elapsed() < RETRY_FOR => tokio::time::sleep(RETRY_EVERY).await,
+            Err(error) if is_temporary(&error) && begun.elapsed() < RETRY_FOR => {}
             result => return result,
         }
+        tokio::time::sleep(RETRY_EVERY).await;
     }
 }
 

@@ -58,8 +58,23 @@ fn after_the_first_round_only_pinned_members_are_obeyed() {
 #[test]
 fn no_round_is_skipped_and_no_superseded_plan_returns() {
     let member = enter(&enter(&started(None), "first", Round::Accept), "second", Round::Accept);
-    for (name, round) in [("second", Round::Retire), ("first", Round::Accept), ("third", Round::Send)] {
+    for (name, round) in [("second", Round::Retire), ("third", Round::Send)] {
         assert_eq!(member.handle_round(&OWNER, plan(name, OWNER), round), Err(RoundRefusal::OutOfOrder));
+    }
+    let refusal = member.handle_round(&OWNER, plan("first", OWNER), Round::Accept);
+    assert_eq!(refusal, Err(RoundRefusal::Superseded));
+}
+
+#[test]
+fn two_plans_that_have_superseded_each_other_yield_to_a_third() {
+    for (own, other) in [("first", "second"), ("second", "first")] {
+        let mut member = enter(&enter(&started(None), own, Round::Accept), other, Round::Accept);
+        let refusal = member.handle_round(&OWNER, plan(own, OWNER), Round::Accept);
+        assert_eq!(refusal, Err(RoundRefusal::Superseded));
+        for round in ROUNDS {
+            member = enter(&member, "third", round);
+        }
+        assert_eq!(member.cluster_keys, ["third-key"]);
     }
 }
 

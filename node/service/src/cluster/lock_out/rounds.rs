@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use kepler_base::config::SecurityConfig;
 use kepler_members::wire::seal::MAX_KEYS;
 use kepler_store::replace_file;
-use kepler_types::lock_out::{LockOutState, MemberSecrets, RotationPlan, Round, RoundRequest};
+use kepler_types::lock_out::{LockOutState, MemberSecrets, Round, RoundRefusal, RoundRequest};
 use tokio::sync::{Mutex, Notify, watch};
 use tracing::warn;
 
@@ -62,15 +62,18 @@ impl LockOutRounds {
     }
 
     /// Answers the coordinator with the identity key `sender`.
-    pub fn answer(&self, sender: [u8; 32], request: RoundRequest) -> BoxFuture<'_, Result<(), String>> {
+    pub fn answer(&self, sender: [u8; 32], request: RoundRequest) -> BoxFuture<'_, Result<(), RoundRefusal>> {
         let RoundRequest::Enter(plan, round) = request;
-        Box::pin(async move { self.enter(sender, plan, round).await.map_err(|error| format!("{error:#}")) })
+        Box::pin(async move {
+            let _turn = self.turn.lock().await;
+            let loaded = self.loaded.borrow().clone();
+            let state = loaded.secrets.handle_round(&sender, plan, round)?;
+            self.enter(loaded, state).await.map_err(|error| RoundRefusal::Failed(format!("{error:#}")))
+        })
     }
 
-    async fn enter(&self, sender: [u8; 32], plan: RotationPlan, round: Round) -> Result<()> {
-        let _turn = self.turn.lock().await;
-        let LoadedSecrets { secrets, file } = self.loaded.borrow().clone();
-        let state = secrets.handle_round(&sender, plan, round)?;
+    async fn enter(&self, LoadedSecrets { secrets, file }: LoadedSecrets, state: LockOutState) -> Result<()> {
+        let round = state.round;
         if secrets.saved.as_ref() == Some(&state) {
             return Ok(());
         }
