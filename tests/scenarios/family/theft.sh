@@ -206,6 +206,7 @@ cabin stop --user
 refuses 'add --without cabin' lock_out n3 --yes
 lock_out n3 --without cabin --yes
 learn_secrets
+[ "$(api GET cluster | jq --compact-output .roster.members)" = '["n1","n2"]' ]
 has_no_new_secret cabin
 cabin join --user "$(invite)"
 [ "$(cksum cabin/.local/share/kepler/identity.key)" = "$identity" ]

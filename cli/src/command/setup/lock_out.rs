@@ -99,10 +99,13 @@ fn effects(flags: &LockOut, preview: &LockOutProgress) -> String {
         ),
     ];
     if !flags.without.is_empty() {
-        lines.push(format!("A new invitation will be needed for {}.", list(&flags.without)));
+        lines.push(format!(
+            "It will also remove {}, until a new invitation brings it back.",
+            list(&flags.without)
+        ));
     }
     if flags.lost {
-        lines.push("Whatever only the stolen machines hold will be lost.".to_owned());
+        lines.push("Whatever only the removed machines hold will be lost.".to_owned());
     }
     lines.push(
         "All keys, devices, links, invitations, second factors and admin passwords will end.".to_owned(),

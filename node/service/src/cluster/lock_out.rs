@@ -55,7 +55,7 @@ impl LockOutCoordinator {
         let mut progress = progress(&plan.staying);
         match request.step {
             LockOutStep::Send => self.run_round(&plan, Round::Send).await?,
-            LockOutStep::Remove => progress.not_removed = self.remove(&plan, request.lost).await?,
+            LockOutStep::Remove => progress.not_removed = self.remove(&plan, request).await?,
             LockOutStep::Retire => self.run_round(&plan, Round::Retire).await?,
             LockOutStep::Finish => self.run_round(&plan, Round::Finish).await?,
             other => return Err(AdminError::Invalid(format!("this node lacks the step {other:?}"))),
@@ -104,7 +104,10 @@ impl LockOutCoordinator {
         {
             return Err(conflict(format!("this is {me}: run the lock-out on a member that stays")));
         }
-        if let Some(node) = request.without.iter().find(|node| !roster.members.contains_key(node)) {
+        // An interrupted lock-out may have removed it already.
+        if !self.rounds.is_locking_out()
+            && let Some(node) = request.without.iter().find(|node| !roster.members.contains_key(node))
+        {
             return Err(conflict(format!("{node} is not in `kepler cluster members`")));
         }
         let mut known = self.rounds.secrets().saved.map(|state| state.plan.stolen).unwrap_or_default();
@@ -206,24 +209,29 @@ impl LockOutCoordinator {
             .map_err(|error| RoundRefusal::Failed(error.to_string()))?
     }
 
-    /// Forgets the stolen machines. A majority can retire the old key without that, so it only gets the cause of a failure.
-    async fn remove(&self, plan: &RotationPlan, lost: bool) -> Result<Option<String>, AdminError> {
-        let Err(why) = retry(|| self.remove_once(plan, lost).boxed(), |_| true).await else {
+    /// Forgets the stolen machines, and those that are left out: with two absent voters, some names have no majority.
+    /// A majority can retire the old key without that, so it only gets the cause of a failure.
+    async fn remove(
+        &self,
+        plan: &RotationPlan,
+        request: &LockOutRequest,
+    ) -> Result<Option<String>, AdminError> {
+        let Err(why) = retry(|| self.remove_once(plan, request).boxed(), |_| true).await else {
             return Ok(None);
         };
         let roster = self.cluster.recoder().roster()?;
         if is_majority(&plan.staying, &roster) { Ok(Some(why)) } else { Err(conflict(why)) }
     }
 
-    async fn remove_once(&self, plan: &RotationPlan, lost: bool) -> Result<(), String> {
+    async fn remove_once(&self, plan: &RotationPlan, request: &LockOutRequest) -> Result<(), String> {
         let roster = self.cluster.recoder().roster().map_err(|error| error.to_string())?;
-        let mut nodes: BTreeSet<NodeId> = plan.stolen.clone();
+        let mut nodes: BTreeSet<NodeId> = &plan.stolen | &request.without;
         nodes.retain(|node| roster.members.contains_key(node));
         if nodes.is_empty() {
             return Ok(());
         }
         // `forget` refuses a needless `lost`.
-        let lost = lost
+        let lost = request.lost
             && (!is_majority(&plan.staying, &roster) || self.cluster.removal_risk(&nodes).await.is_some());
         let accepted = self.cluster.forget(nodes, lost).await.map_err(|error| error.to_string())?;
         accepted.nodes.into_iter().find_map(|answer| answer.detail).map_or(Ok(()), Err)
