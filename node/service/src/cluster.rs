@@ -129,10 +129,10 @@ pub(crate) struct ClusterServices {
 impl ClusterServices {
     pub fn new(storage: &Storage, people: &PeopleServices, history: &HistoryServices) -> Self {
         let keys = &people.keys;
-        let cluster = Arc::new(Cluster::new(storage, people));
+        let rounds = Arc::new(LockOutRounds::new(storage.past.clone(), keys.secrets.clone()));
+        let cluster = Arc::new(Cluster::new(storage, people, rounds.clone()));
         let https = Arc::new(Https::new(storage, keys.secrets.clone()));
         let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
-        let rounds = Arc::new(LockOutRounds::new(storage.past.clone(), keys.secrets.clone()));
         let handles = storage.handles.clone();
         Self {
             lock_out: Arc::new(LockOutCoordinator {
@@ -170,6 +170,7 @@ pub struct Cluster {
     records: Records,
     syncs: Arc<Syncs>,
     pub(crate) forgotten: ForgottenMachines,
+    lock_out_rounds: Arc<LockOutRounds>,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     /// `MDNS`.
@@ -187,7 +188,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    fn new(storage: &Storage, people: &PeopleServices) -> Self {
+    fn new(storage: &Storage, people: &PeopleServices, lock_out_rounds: Arc<LockOutRounds>) -> Self {
         let Storage { handles, catalog, chunks, replicator, members, responder, records, .. } =
             storage.clone();
         Self {
@@ -202,6 +203,7 @@ impl Cluster {
             records,
             syncs: people.syncs.clone(),
             forgotten: ForgottenMachines::new(storage, people.keys.secrets.clone()),
+            lock_out_rounds,
             forget_after: storage.config.forget_after,
             mdns: storage.config.mdns,
             heard: Mutex::default(),
@@ -663,6 +665,9 @@ impl Cluster {
         let mut health = api::Health { alerts, backups, ..health::judge(facts, nodes) };
         health.add_problems(failed.problem(self.handles.me));
         health.add_problems(lock_outs);
+        if let Some(plan) = self.lock_out_rounds.secrets().unfinished_plan() {
+            health::report_unfinished_lock_out(&mut health, &plan.stolen);
+        }
         health.add_problems(backup_problems);
         if backups == Some(0) {
             health.add_problems(roster.and_then(health::without_backup));

@@ -48,6 +48,7 @@ use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
+pub use self::hosts::report_unfinished_lock_out;
 pub use self::keys::{KeyRisk, why_keep_master_secret};
 use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;

@@ -69,6 +69,11 @@ has_no_new_secret() {
   if grep -rlF -e "$new_key" -e "$api_token" "$@"; then fail 'a new secret has leaked'; fi
 }
 
+shows_unfinished() {
+  curl --silent --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/v1/health" |
+    jq --exit-status '[.problems[].kind] | index("lock-out-unfinished") and (index("api-tokens") | not)'
+}
+
 # interrupt STOLEN CHECK...: sends the command's requests up to its last, and kills n1 after each.
 interrupt() {
   local step request="\"stolen\": [\"$1\"], \"lost\": true"
@@ -83,6 +88,7 @@ interrupt() {
     START_PROBE=healthz start 1
     learn_secrets
     refuses 'lock-out is not finished' api POST invitations '{}'
+    eventually shows_unfinished
     [ "$step" != accept ] || "${@:2}"
   done
   eventually caught_up 1

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api::{
-    HealthProblem, HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth, ProblemKind,
+    Health, HealthProblem, HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth, ProblemKind,
 };
 use kepler_types::node_id::NodeId;
 
@@ -40,6 +40,17 @@ pub(super) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthPr
         }
         (HostFindingKind::ApiTokens, _) => problem(ProblemKind::API_TOKENS),
     }
+}
+
+/// Reports an unfinished lock-out in place of differing tokens, whose remedy would give the thief the new one.
+pub fn report_unfinished_lock_out(health: &mut Health, stolen: &BTreeSet<NodeId>) {
+    health.host_findings.retain(|finding| finding.kind != HostFindingKind::ApiTokens);
+    health.problems.retain(|problem| problem.kind != ProblemKind::API_TOKENS);
+    let stolen = listed(stolen);
+    let text = format!("the lock-out of {stolen} is not finished, so the old keys may still work");
+    let problem = HealthProblem::new(ProblemKind::LOCK_OUT_UNFINISHED, HealthStatus::Degraded, text);
+    let remedy = "unless it is running, repeat `kepler cluster lock-out`";
+    health.add_problems([problem.about(stolen).remedy(remedy)]);
 }
 
 /// A note for each member whose expiry waits. It is no fault, because a long shutdown looks the same.

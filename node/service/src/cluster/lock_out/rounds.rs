@@ -53,7 +53,7 @@ impl LockOutRounds {
         self.loaded.send_replace(LoadedSecrets { secrets, file: security.lock_out_file.clone() });
     }
 
-    pub(super) fn secrets(&self) -> MemberSecrets {
+    pub(crate) fn secrets(&self) -> MemberSecrets {
         self.loaded.borrow().secrets.clone()
     }
 
