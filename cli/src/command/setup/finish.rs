@@ -130,8 +130,8 @@ pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
     Ok(Login { url: given.url.unwrap_or(base.url), token, ca_file, cluster: None })
 }
 
-/// Logs this user in. A saved login with another key is set aside, because it may hold the only copy of that key.
-pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
+/// Sets a saved login with another key aside, because it may hold the only copy of that key.
+pub(super) fn set_other_login_aside(output: &Output, login: &Login) -> Result<()> {
     let path = login::path()?;
     let is_other = |saved: Login| saved.token.is_some() && saved.token != login.token;
     if Login::load(&path).map_or(true, |saved| saved.is_some_and(is_other)) {
@@ -141,6 +141,13 @@ pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
         std::fs::rename(&path, &aside).with_context(|| format!("rename {}", path.display()))?;
         output.note(&format!("the previous login is now in {}", aside.display()));
     }
+    Ok(())
+}
+
+/// Logs this user in.
+pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
+    set_other_login_aside(output, login)?;
+    let path = login::path()?;
     // The pin stays, in case the node does not get far enough to give it again.
     match Login::load(&path)?.and_then(|saved| saved.cluster) {
         Some(earlier) if login.url.starts_with("http:") => {

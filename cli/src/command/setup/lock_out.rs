@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::{KeyResetRequest, LockOutProgress, LockOutRequest, LockOutStep, endpoint};
-use kepler_requests::login::{Login, LoginOptions};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_setup::lock_out::api_token;
 use kepler_setup::service::{Service, holds_node};
@@ -15,7 +15,7 @@ use kepler_setup::volume::{Volume, with_environment};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, list};
 
-use super::finish::{local_login, pin_login, save_login};
+use super::finish::{local_login, pin_login, set_other_login_aside};
 use crate::args::LockOut;
 use crate::command::keys;
 
@@ -47,8 +47,8 @@ pub async fn run(output: &Output, flags: LockOut, given: LoginOptions) -> Result
     request.identities = preview.identities;
     let removal = carry_out(output, &mut node, request).await;
     let removal = removal.context("the lock-out is not finished: repeat this command")?;
-    if let Err(error) = node.log_in(output).await {
-        output.note(&format!("could not log `kepler` in with the new API token: {error:#}"));
+    if let Err(error) = node.pin_login().await {
+        output.note(&format!("the saved login knows only this machine: {error:#}"));
     }
     let stolen = list(&flags.nodes);
     if let Some(why) = removal.not_removed {
@@ -71,6 +71,10 @@ async fn carry_out(
     let token = api_token(&node.data_dir, None);
     node.login.token =
         Some(token.with_context(|| format!("{} lacks the new API token", node.data_dir.display()))?);
+    // Saved now, so that the owner can still ask for the status after an interruption.
+    if let Err(error) = node.save_login(output) {
+        output.note(&format!("could not log `kepler` in with the new API token: {error:#}"));
+    }
     node.run_step(&mut request, LockOutStep::Send).await?;
     output.note("removing the stolen machine");
     let mut removal = node.run_step(&mut request, LockOutStep::Remove).await?;
@@ -152,8 +156,13 @@ impl OwnNode {
         Client::new(&self.login)?.call_with(endpoint::LockOut, &*request).send().await
     }
 
-    async fn log_in(&self, output: &Output) -> Result<()> {
-        save_login(output, &self.login)?;
+    /// Keeps no earlier pin, which would let the login fail over to the stolen machine.
+    fn save_login(&self, output: &Output) -> Result<()> {
+        set_other_login_aside(output, &self.login)?;
+        self.login.save(&login::path()?)
+    }
+
+    async fn pin_login(&self) -> Result<()> {
         if self.login.url.starts_with("http:") {
             pin_login(&Client::new(&self.login)?).await?;
         }
