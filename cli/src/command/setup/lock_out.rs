@@ -4,9 +4,12 @@
 
 use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use kepler_protocol::api::{KeyResetRequest, LockOutProgress, LockOutRequest, LockOutStep, endpoint};
+use kepler_protocol::api::{
+    KeyResetOutcome, KeyResetRequest, LockOutProgress, LockOutRequest, LockOutStep, endpoint,
+};
 use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_setup::lock_out::api_token;
@@ -18,6 +21,11 @@ use kepler_terminal::output::{Output, list};
 use super::finish::{local_login, pin_login, set_other_login_aside};
 use crate::args::LockOut;
 use crate::command::keys;
+
+/// How long the reset is retried while the cluster has no majority.
+const MAJORITY_WITHIN: Duration = Duration::from_secs(30);
+
+const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 pub async fn run(output: &Output, flags: LockOut, given: LoginOptions) -> Result<()> {
     let mut node = OwnNode::find(given)?;
@@ -85,13 +93,26 @@ async fn carry_out(
         removal = node.run_step(&mut request, LockOutStep::Remove).await?;
     }
     output.note("resetting all keys");
-    let client = Client::new(&node.login)?;
-    let preview = client.call(endpoint::PreviewKeyReset).send().await?;
-    let reset = KeyResetRequest::new(preview.generation);
-    let outcome = client.call_with(endpoint::ResetKeys, &reset).send().await?;
+    let outcome = reset_keys(&Client::new(&node.login)?).await?;
     node.run_step(&mut request, LockOutStep::Finish).await?;
     keys::reset::print_outcome(output, &outcome, false)?;
     Ok(removal)
+}
+
+/// Waits for a majority, because the machines reconnect after they have ended the old key.
+async fn reset_keys(client: &Client) -> Result<KeyResetOutcome> {
+    let began = Instant::now();
+    loop {
+        let attempt = async {
+            let preview = client.call(endpoint::PreviewKeyReset).send().await?;
+            client.call_with(endpoint::ResetKeys, &KeyResetRequest::new(preview.generation)).send().await
+        };
+        match attempt.await {
+            Err(error) if error.status() == Some(503) && began.elapsed() < MAJORITY_WITHIN => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(RETRY_EVERY).await;
+    }
 }
 
 fn effects(flags: &LockOut, preview: &LockOutProgress) -> String {
