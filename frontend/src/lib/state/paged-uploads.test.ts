@@ -169,6 +169,17 @@ it('reads only the files of the next pages, and sends none of them once they are
 	expect(pages).toHaveLength(2);
 });
 
+it('reports the files of a page that was under way when all were cancelled', async () => {
+	const release = holdPages();
+	uploads.add(files(500));
+	await until(() => expect(pages).toHaveLength(2));
+	for (const [, , , body, onProgress] of vi.mocked(sendBody).mock.calls) onProgress(body.size);
+	uploads.cancelAll();
+	expect(pages.map(({ signal }) => signal.aborted)).toEqual([false, false]);
+	release();
+	await untilSums({ done: entries().length, unfinished: 0 });
+});
+
 it('reports a file as stored if it was cancelled too late', async () => {
 	answerPages((entry) => {
 		if (entry.name === '9') uploads.cancel(item('9'));
