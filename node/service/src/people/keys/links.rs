@@ -2,8 +2,9 @@
 //!
 //! A link is *bound* to the identity of each target ([`Version::file`]); that of a folder is its marker's. It works only
 //! while every target still has that identity. No delete or move has to know about links, so none can forget them.
-//! Only [an editor's save](super::saves) binds a link to another file.
+//! Only [an editor's save](super::saves) binds a link to another file. A selection ends only with its last item.
 //! A link is a key, so it also ends when it expires or is revoked, and with its creator or its user's permission to share.
+//! Signing out ends no link.
 //! `Authenticator::key` checks all of these. The sweep only records, as a revocation, that a link has lost its target.
 //!
 //! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
@@ -51,6 +52,7 @@ impl Links {
     pub(super) async fn has_targets(&self, key: &Key) -> Result<bool, ReadError> {
         for (name, file) in &key.bound() {
             let is_here = self.names.local_head(name).await?.is_some_and(|head| identity(&head) == *file);
+            // `Local` still asks the replicas. It only permits a local answer if there is no majority.
             if !is_here && self.file_at(name, Consistency::Local).await?.as_ref() != Some(file) {
                 return Ok(false);
             }
@@ -58,8 +60,8 @@ impl Links {
         Ok(true)
     }
 
-    /// Whether what a link has just read was shared. Its targets are read afterwards, and an identity never returns, so they
-    /// were there at the time. If the link has read a `version` of a target, that version's identity is compared.
+    /// Checks after a read that a link's targets are unchanged. An identity is never reused, so the data was shared when
+    /// it was read. If the link has read a `version` of a target, that version's identity is compared.
     pub(crate) fn confirm_read<'a>(
         &'a self,
         id: &'a KeyId,
