@@ -116,3 +116,12 @@ cp -r merges/trip copy
 once copy
 agree copy renames
 ok "a first sync asks before it gives files to a shared folder's members, and not about a copy"
+
+echo text | kepler put - anna/trip/inner/old
+kepler access anna/trip/inner/ --write ben
+mkdir -p nested/trip/inner
+echo text >nested/trip/inner/old
+echo private >nested/trip/secret
+for _ in 1 2 3; do refuses 'would get' once nested; done
+ben refuses 'there is no' kepler cat anna/trip/secret
+ok 'a shared folder inside it does not answer that question'

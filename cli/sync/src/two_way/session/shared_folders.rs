@@ -29,13 +29,20 @@ pub fn accept_namesakes(
     is_read: impl Fn(&str) -> bool,
     entries: &mut [Entry],
 ) -> Result<()> {
+    let mut in_question: Vec<String> = Vec::new();
     for at in namesakes(entries, moves) {
         let folder = &entries[at].path;
+        // Once an inner one is synchronized, the outer one would count as merged.
+        if in_question.iter().any(|outer| folder.starts_with(outer)) {
+            continue;
+        }
         let mut inside = entries[at..].iter().take_while(|entry| entry.path.starts_with(folder));
         let has_nothing_new = is_read(folder) && !inside.any(Entry::is_unsent);
         if has_nothing_new || state.synchronized_names(folder)? > 0 {
             entries[at].accept_namesake();
             state.put(&entries[at])?;
+        } else {
+            in_question.push(folder.clone());
         }
     }
     Ok(())
