@@ -2,7 +2,7 @@
 //!
 //! One key takes these steps, each within a minute of the one before:
 //!
-//! 1. It moves a file to another name in the same folder.
+//! 1. It moves a file to another name in the same folder, which is not the name of an archived copy.
 //! 2. It creates a new file under the old name, while the old file is still there.
 //! 3. It deletes the old file. A backup named `NAME~` or `NAME_original` may stay.
 //!
@@ -58,7 +58,8 @@ impl EditorSave {
         fn folder(name: &Name) -> Option<&str> {
             Some(name.as_str().rsplit_once('/')?.0)
         }
-        from != to && !from.is_folder() && !to.is_folder() && folder(from) == folder(to)
+        let are_files = !from.is_folder() && !to.is_folder();
+        are_files && from != to && folder(from) == folder(to) && !is_archive_name(from, to)
     }
 
     /// Whether a version is the tombstone of a recent move that may have been the first step.
@@ -159,6 +160,19 @@ impl Rebinding {
     }
 }
 
+/// Whether `to` looks like a copy that is meant to stay, such as `scan-2.pdf` or `scan.pdf.1`. Compressing it, or moving it to
+/// another disk, deletes it as a save would.
+fn is_archive_name(from: &Name, to: &Name) -> bool {
+    fn file_name(name: &Name) -> &str {
+        name.as_str().rsplit_once('/').map_or(name.as_str(), |(_, last)| last)
+    }
+    let Some((_, extension)) = file_name(to).rsplit_once('.') else { return false };
+    let is_temporary = file_name(to).starts_with(['.', '~']) || extension.eq_ignore_ascii_case("tmp");
+    let keeps_type =
+        file_name(from).rsplit_once('.').is_some_and(|(_, own)| own.eq_ignore_ascii_case(extension));
+    !is_temporary && (keeps_type || extension.parse::<u64>().is_ok())
+}
+
 /// A time far in the future comes from a wrong clock.
 fn is_recent(time: UnixMillis, now: UnixMillis) -> bool {
     Duration::from_millis(time.0.abs_diff(now.0)) < STEP_WITHIN
@@ -207,6 +221,17 @@ mod tests {
         }
         let (arrival, other) = (file("d/b", 2), file("d/b", 3));
         assert_eq!(EditorSave::begin(&old, arrival.dot, &other, START), None);
+    }
+
+    #[test]
+    fn a_move_to_the_name_of_an_archived_copy_begins_no_save() {
+        let old = file("d.x/scan.pdf", 1);
+        for aside in ["scan-2.pdf", "2027-01-04.PDF", "scan.pdf.1"] {
+            assert_eq!(begin(&old, &file(&format!("d.x/{aside}"), 2)), None, "{aside}");
+        }
+        for aside in ["scan.pdf~", "~WRL0001.tmp", "12345678", ".scan.pdf", "scan.pdf___jb_old___"] {
+            assert!(begin(&old, &file(&format!("d.x/{aside}"), 2)).is_some(), "{aside}");
+        }
     }
 
     #[test]
