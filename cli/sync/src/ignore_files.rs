@@ -235,7 +235,9 @@ mod tests {
 
     #[test]
     fn rules_work_however_they_were_saved() -> io::Result<()> {
-        let texts: [(&[u8], bool); 10] = [
+        let texts: [(&[u8], bool); 12] = [
+            (b"*.log\r\nMy Priv\xc3\xa9\\*\r\n", false),
+            (b"\xff\xfe*\0.\0l\0o\0g\0\r\0\n\0My Priv\xc3\xa9/a\n", false),
             (b"*.log\nMy Prive\xcc\x81/a", false),
             (b"*.log\rMy Priv\xc3\xa9/a\r", false),
             (b"*.log\t\n  ./My\xc2\xa0Priv\xc3\xa9/a\n", false),

@@ -13,7 +13,7 @@ use crate::patterns::WILDCARDS;
 pub fn decode(bytes: &[u8]) -> (String, BTreeSet<usize>) {
     let mut guessed = BTreeSet::new();
     if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
-        return (typed::decode(bytes), guessed);
+        return (typed::decode(bytes) + &appended_to_utf16(bytes), guessed);
     }
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let mut text = String::new();
@@ -29,6 +29,14 @@ pub fn decode(bytes: &[u8]) -> (String, BTreeSet<usize>) {
         }
     }
     (text, guessed)
+}
+
+/// The lines that a command such as `echo >>` has appended in UTF-8, after a line break.
+fn appended_to_utf16(bytes: &[u8]) -> String {
+    match bytes.rsplit(|byte| *byte == 0).next().map(str::from_utf8) {
+        Some(Ok(tail)) if tail.len() > 1 && tail.ends_with('\n') => format!("\n{tail}"),
+        _ => String::new(),
+    }
 }
 
 /// What a line may mean. Blanks or quotes around it, and a comment after it, may be part of a name. Mostly they are not, so the

@@ -118,6 +118,10 @@ fn meanings(line: &str) -> BTreeSet<String> {
     patterns.retain(|pattern| !pattern.trim().is_empty());
     for pattern in patterns.clone() {
         patterns.extend(pattern.strip_prefix("./").map(|anchored| format!("/{anchored}")));
+        // `Docs\*.key` names a file with an asterisk for Git, and the keys in a folder on Windows.
+        if !has_escape && !pattern.trim_start_matches('!').starts_with('\\') {
+            patterns.insert(pattern.replace('\\', "/"));
+        }
         // Braces are ordinary characters for Git, and alternatives for `ignore`.
         if !pattern.contains(['[', '\\']) {
             patterns.insert(pattern.replace('{', r"\{").replace('}', r"\}"));
