@@ -162,7 +162,8 @@ impl Announcer {
 
     /// The message about a mass deletion, which does not wait for the alert's delay either.
     pub fn due_deletion(&mut self, round: Round<'_>, status: HealthStatus) -> Option<Message> {
-        let (deletion, waited) = self.deletions.next(round.now, &self.ledger.deletion_notices())?;
+        let (deletion, waited) =
+            self.deletions.next(round.now, round.wall, &self.ledger.deletion_notices())?;
         let is_my_turn = waited >= TURN * round.turn as u32;
         is_my_turn
             .then(|| Message::deletion(deletion, status, Notice::of_deletion(deletion, self.me, round.wall)))

@@ -8,7 +8,7 @@ use kepler_api::{AffectedFolder, DAY, MassDeletion, shell_word};
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::lines::one_line;
-use crate::records::Notice;
+use crate::records::{Notice, count_files};
 
 /// How long the notice of a deletion is kept: longer than the deletion is listed.
 pub const REMEMBERED_FOR: Duration = Duration::from_secs(32 * DAY.as_secs());
@@ -33,8 +33,14 @@ impl PendingDeletions {
     }
 
     /// The oldest deletion without a notice, and how long this node has waited for one.
-    pub fn next(&mut self, now: Instant, notices: &[&Notice]) -> Option<(&MassDeletion, Duration)> {
-        let is_announced = |deletion: &MassDeletion| notices.iter().any(|notice| notice.covers(deletion));
+    pub fn next(
+        &mut self,
+        now: Instant,
+        wall: UnixMillis,
+        notices: &[&Notice],
+    ) -> Option<(&MassDeletion, Duration)> {
+        let is_announced =
+            |deletion: &MassDeletion| notices.iter().any(|notice| notice.covers(deletion, wall));
         let pending = self.listed.iter().filter(|deletion| !is_announced(deletion));
         let Some(oldest) = pending.min_by_key(|deletion| deletion.began_at) else {
             self.waiting_since = None;
@@ -58,7 +64,7 @@ pub fn headline(deletion: &MassDeletion) -> String {
     if folders.len() > MAX_NAMED_FOLDERS {
         places += " and elsewhere";
     }
-    let files = with_separators(folders.iter().map(|folder| folder.files).sum());
+    let files = with_separators(count_files(deletion));
     format!("{} {verb} {files} files in {places}", one_line(&deletion.author, MAX_AUTHOR))
 }
 

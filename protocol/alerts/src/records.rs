@@ -9,8 +9,12 @@ use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
-/// The kind of the notices about mass deletions. Their subject is the key, and their text the start in milliseconds.
+/// The kind of the notices about mass deletions. Their subject is the key, and their text the start in milliseconds and the
+/// number of files.
 const MASS_DELETION: &str = "mass-deletion";
+
+/// A deletion that has grown by this many files since its message gets another one a day later.
+const SECOND_WAVE_FILES: u64 = 200;
 
 /// An alert, under its id.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -108,7 +112,7 @@ impl Notice {
             supersedes: Vec::new(),
             kind: MASS_DELETION.to_owned(),
             subject: deletion.key.to_string(),
-            text: deletion.began_at.0.to_string(),
+            text: format!("{} {}", deletion.began_at.0, count_files(deletion)),
             severity: None,
             returns: u32::MAX,
             by,
@@ -118,11 +122,15 @@ impl Notice {
     }
 
     /// Whether this is the notice of a deletion by the same key within a day. Nodes may disagree about its exact start.
-    pub(crate) fn covers(&self, deletion: &MassDeletion) -> bool {
-        let is_near = |began: u64| u128::from(began.abs_diff(deletion.began_at.0)) < DAY.as_millis();
+    pub(crate) fn covers(&self, deletion: &MassDeletion, wall: UnixMillis) -> bool {
+        let are_near = |one: u64, other: u64| u128::from(one.abs_diff(other)) < DAY.as_millis();
+        let Some((began, files)) = self.text.split_once(' ') else { return false };
+        let has_grown =
+            files.parse().is_ok_and(|told| count_files(deletion).saturating_sub(told) >= SECOND_WAVE_FILES);
         self.is_about_deletion()
             && self.subject == deletion.key.as_str()
-            && self.text.parse().is_ok_and(is_near)
+            && began.parse().is_ok_and(|began| are_near(began, deletion.began_at.0))
+            && (!has_grown || are_near(self.at.0, wall.0))
     }
 
     pub(crate) fn is_about_deletion(&self) -> bool {
@@ -223,6 +231,11 @@ impl Record for AnnouncedStatus {
 }
 
 impl Cbor for AnnouncedStatus {}
+
+/// The files of a deletion, in all its folders.
+pub fn count_files(deletion: &MassDeletion) -> u64 {
+    deletion.folders.iter().map(|folder| folder.files).sum()
+}
 
 #[cfg(test)]
 mod tests {

@@ -54,6 +54,23 @@ fn a_deletion_is_announced_at_once_and_once_and_has_no_end() {
 }
 
 #[test]
+fn a_second_wave_on_the_same_day_is_announced_a_day_after_the_first() {
+    for (more, messages) in [(199, 1), (200, 2)] {
+        let mut rig = Rig::new(false);
+        let mut grown = deletion(0);
+        grown.folders.push(folder("papers/", more));
+        rig.watcher.handle_deletions(&[deletion(0)]);
+        rig.run(10, &[]);
+        rig.watcher.handle_deletions(&[grown]);
+        for (minute, expected) in [(DAY - 20, 1), (DAY + 1, messages), (3 * DAY, messages)] {
+            rig.seconds = minute * 60;
+            rig.run(10, &[]);
+            assert_eq!(rig.minutes().len(), expected, "{more} more files, minute {minute}");
+        }
+    }
+}
+
+#[test]
 fn the_next_watcher_announces_a_deletion_only_if_the_first_does_not() {
     for first_sends in [true, false] {
         let mut rig = Rig::new(false);
