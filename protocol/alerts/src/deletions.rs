@@ -80,9 +80,12 @@ pub fn advice(deletion: &MassDeletion) -> String {
         }
         _ => "FOLDER".to_owned(),
     };
+    // With `--to`, a restore only adds what is missing, and so spares the files that were saved since.
+    let has_overwritten = deletion.folders.iter().any(|folder| folder.has_overwritten);
+    let to = if has_overwritten { String::new() } else { format!(" --to {folder}") };
     format!(
         "You can undo this until {until} UTC. Preview the restore on Overview in the web UI, or with \
-         `kepler restore -r {folder} --at {} --dry-run`.\n\
+         `kepler restore -r {folder}{to} --at {} --dry-run`.\n\
          If this is a backup program, mute its key: `kepler alert mute {}`.",
         earliest(|folder| folder.restore_to),
         deletion.key,

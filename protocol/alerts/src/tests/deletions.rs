@@ -35,7 +35,7 @@ fn a_deletion_is_announced_at_once_and_once_and_has_no_end() {
         rig.text(0),
         "anna (laptop) deleted 1,200 files in photos/.\n\
          You can undo this until 2026-03-08 12:00 UTC. Preview the restore on Overview in the web UI, or with \
-         `kepler restore -r 'photos/' --at 2026-03-01T12:00:00.500Z --dry-run`.\n\
+         `kepler restore -r 'photos/' --to 'photos/' --at 2026-03-01T12:00:00.500Z --dry-run`.\n\
          If this is a backup program, mute its key: `kepler alert mute root`.\n\
          Reported by KeplerFS on a."
     );
