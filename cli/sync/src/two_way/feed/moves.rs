@@ -80,7 +80,10 @@ pub(super) fn note(
         renames.iter().try_for_each(|(from, to)| rules.follow_stored(from, to, true))?;
         note_shared_renames(state, scope, &renames, &mut moves)?;
         note_new_shares(state, prefix, page, &mut moves)?;
-        state.set(SHARED_FOLDERS, &page.shared_folders)?;
+        let known = known_shares(state)?.unwrap_or_default();
+        let mut shares = granted_shares(known, prefix, scope);
+        shares.extend(page.shared_folders.clone());
+        state.set(SHARED_FOLDERS, &shares)?;
     } else if !page.names.more && known_shares(state)?.is_none() {
         state.set(SHARED_FOLDERS, &page.shared_folders)?;
     }
@@ -90,6 +93,13 @@ pub(super) fn note(
 /// `None` before the first read of the feed, and in a state of an earlier release.
 fn known_shares(state: &State) -> Result<Option<BTreeMap<String, Name>>> {
     state.get(SHARED_FOLDERS)
+}
+
+/// The known folders that the scope still grants by name. A page omits a folder that was renamed during its request, because the
+/// request's permissions lack the new name. The sync must remember that folder to recognise the rename in the next page.
+fn granted_shares(mut known: BTreeMap<String, Name>, prefix: &str, scope: &Scope) -> BTreeMap<String, Name> {
+    known.retain(|_, name| scope.parts().any(|part| name.as_str().strip_prefix(prefix) == Some(part)));
+    known
 }
 
 /// No folder is new to a first sync. Its user may want the merge, so the planner [asks](kepler_sync::namesakes).
@@ -138,4 +148,19 @@ fn shared_renames(state: &State, page: &ChangePage) -> Result<Vec<(Name, Name)>>
 fn paths<'a>(prefix: &str, from: &'a Name, to: &'a Name) -> Option<(&'a str, &'a str)> {
     let path = |name: &'a Name| name.as_str().strip_prefix(prefix).filter(|path| !path.is_empty());
     path(from).zip(path(to))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_share_that_a_page_omits_is_remembered_only_while_the_scope_names_it() {
+        let known = || from_value(json!({ "1": "top/renamed/", "2": "top/revoked/" })).unwrap();
+        let member = from_value(json!({ "digest": "d", "parts": ["anna/", "renamed/"] })).unwrap();
+        assert_eq!(Vec::from_iter(granted_shares(known(), "top/", &member).into_keys()), ["1"]);
+        assert!(granted_shares(known(), "top/", &Scope::default()).is_empty());
+    }
 }
