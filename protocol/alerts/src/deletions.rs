@@ -50,7 +50,7 @@ impl PendingDeletions {
     }
 }
 
-/// Who did what, such as `anna (laptop) deleted 1,200 files in photos/`. It names only top-level folders.
+/// The first line, such as `anna (laptop) deleted 1,200 files in photos/`. It names only top-level folders.
 pub fn headline(deletion: &MassDeletion) -> String {
     let folders = &deletion.folders;
     let verb = match (folders.iter().any(|it| it.has_deleted), folders.iter().any(|it| it.has_overwritten)) {

@@ -1,4 +1,4 @@
-//! Who has refused the login: the cluster, or another server at its address, as in another home's network.
+//! Finds out whether the cluster has refused the login, or another server at its address, as in another home's network.
 //!
 //! Only a server that knows the cluster's id is a reason to advise a new login. Any other would get the user's password.
 
