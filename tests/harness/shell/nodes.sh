@@ -117,5 +117,11 @@ health_says() { grep -qF "$1" <(kepler health); }
 # describe FOLDER: the name, type, mode, time, link target and content of everything in it.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
 
+# show_client_logs STATUS: after a failure, prints the last lines of the programs that ran beside the nodes.
+show_client_logs() {
+  [ "$1" = 0 ] || find "$work" -maxdepth 1 -name '*.log' -not -name 'n[0-9]*.log' -exec tail --verbose --lines 15 {} + >&2 || true
+}
+
+trap 'show_client_logs $?; reap_children' EXIT
 set -E
 trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

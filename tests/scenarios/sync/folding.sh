@@ -8,7 +8,7 @@ truncate --size 32M image
 mkfs.exfat image >/dev/null
 losetup --find >/dev/null || skip 'loop devices'
 mount -t exfat-fuse -o loop image usb
-trap 'umount usb; reap_children' EXIT
+trap 'show_client_logs $?; umount usb; reap_children' EXIT
 member_cluster 1
 mkdir -p a/docs
 echo one >a/docs/file
