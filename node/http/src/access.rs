@@ -200,13 +200,17 @@ async fn by_key(authenticator: &Authenticator, id: &KeyId, secret: &str) -> Resu
         let detail = "this link has a password: exchange both for a token with POST /v1/unlock";
         return Err(invalid(detail).of_kind("password-required"));
     }
-    let caller = if proved { authenticator.caller(id).await? } else { None };
-    caller.ok_or_else(|| match id.kind() {
-        KeyKind::Link => {
-            invalid("the link is wrong, was revoked or has expired, or its file was moved or deleted")
-        }
-        KeyKind::Key | KeyKind::Public => invalid("the key is wrong, was revoked or has expired"),
-    })
+    if proved && let Some(caller) = authenticator.caller(id).await? {
+        return Ok(caller);
+    }
+    if id.kind() == KeyKind::Link {
+        return Err(invalid(
+            "the link is wrong, was revoked or has expired, or its file was moved or deleted",
+        ));
+    }
+    let is_reset = authenticator.may_have_ended_by_reset(proved).await?;
+    let refusal = invalid("the key is wrong, was revoked or has expired");
+    Err(if is_reset { refusal.because("keys-reset") } else { refusal })
 }
 
 fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<PresentedCredentials, Failure> {

@@ -196,6 +196,7 @@ by "$(post sessions "$code" | jq --raw-output .token)" kepler user list
 sign_in dora
 ben=$(on 2 sign_in ben | jq --raw-output .token)
 for node in 1 2; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
+kill -0 "$sync" || fail 'the sync has not waited for a new login'
 laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
 grep -q 'keys were reset' said
 grep -q 'takes up this login' said

@@ -24,6 +24,7 @@ sys.exit(not rows)' \
 
 log_in anna
 "${laptop[@]}" sync --two-way docs kepler:anna --watch >docs.log 2>&1 &
+sync=$!
 "${laptop[@]}" mount kepler:anna drive
 eventually says docs 'up to date'
 echo text >docs/thesis
@@ -36,8 +37,9 @@ echo more >docs/thesis
 eventually says docs 'does not show that it belongs to your cluster'
 if says docs 'kepler login' 2>/dev/null; then fail 'a login is advised at another server'; fi
 [ ! -s notified ]
-eventually age_backlog
-eventually grep 'cannot reach your cluster.*3 days.*thesis' notified
+# Each round writes back the time that it has read, and so can undo a single change.
+announces_backlog() { age_backlog && grep 'cannot reach your cluster.*3 days.*thesis' notified; }
+eventually announces_backlog
 ok 'another server is an outage, which is announced once files have waited for three days'
 
 # The reset happens while the laptop cannot connect.
@@ -59,3 +61,26 @@ eventually holds drive/thesis more
 [ "$(wc --lines <notified)" = 2 ]
 umount drive
 ok 'the sync and the mount take up a new login of the same user'
+
+# A reset ends the keys first, and replaces the certificate last. The crash prolongs the time between the two.
+is_refused() { grep 'error: 401' <(api /v1/me 2>&1); }
+was_notified() { [ "$(wc --lines <notified)" = "$1" ]; }
+key=$(jq --raw-output .token config/kepler/login.json)
+eventually says docs 'up to date'
+XDG_CONFIG_HOME=$work/other kepler key reset --yes &
+KEPLER_TOKEN=$key eventually is_refused
+crash 1
+start 1
+eventually was_notified 3
+[[ $(tail -n 1 notified) == *'needs a new login'* ]] || fail "$(cat notified)"
+XDG_CONFIG_HOME=$work/other kepler key reset --yes
+log_in anna
+echo last >docs/appendix
+eventually kepler cat anna/appendix
+ok 'a sync whose key a reset has ended waits for a new login'
+
+kepler user sign-out anna
+echo text >docs/revoked
+if wait "$sync"; then fail 'a revoked key is no error'; fi
+grep 'no longer valid' notified
+ok 'a revoked key still ends it'

@@ -9,7 +9,7 @@ use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _, GetCluster, G
 use serde::{Deserialize, Serialize};
 
 use super::Client;
-use crate::failure::ErrorExt as _;
+use crate::failure::{ErrorExt as _, Failure};
 use crate::login::{self, Login, LoginOptions};
 
 /// Between two looks at the saved login.
@@ -47,7 +47,7 @@ impl LoginWatch {
 
     /// Waits until [`LoginWatch::look`] finds one.
     pub async fn wait(&mut self, account: impl Fn() -> Option<Account>) -> Client {
-        if self.client.saved_login.is_none() {
+        if !self.client.uses_saved_login() {
             return std::future::pending().await;
         }
         loop {
@@ -83,6 +83,11 @@ impl LoginWatch {
 }
 
 impl Client {
+    /// Whether a [`LoginWatch`] can replace its login. It cannot if flags or variables gave the address or the key.
+    pub const fn uses_saved_login(&self) -> bool {
+        self.saved_login.is_some()
+    }
+
     /// `None` if the node is too old to tell, or the key may not ask.
     pub async fn cluster_id(&self) -> Result<Option<String>> {
         match self.call(GetCluster).send().await {
@@ -91,10 +96,18 @@ impl Client {
         }
     }
 
+    /// Fails if the cluster's id is only unknown for now. An account without it would match no later login.
     pub async fn account(&self) -> Result<Account> {
-        let Me { user, grants, .. } = self.call(GetMe).send().await?;
+        let Me { user, grants, knows_cluster, .. } = self.call(GetMe).send().await?;
+        let not_joined =
+            || Failure::Unavailable(format!("{} has not joined its cluster yet", self.nodes.address()));
+        let cluster = match self.call(GetCluster).send().await {
+            Ok(cluster) => cluster.roster.ok_or_else(not_joined)?.cluster_id,
+            Err(error) if !knows_cluster || matches!(error.status(), Some(403 | 404)) => None,
+            Err(error) => return Err(error),
+        };
         Ok(Account {
-            cluster: self.cluster_id().await?,
+            cluster: cluster.map(|id| id.to_string()),
             grants: if user.is_some() { Vec::new() } else { grants },
             user: user.map(|user| user.name.to_string()),
         })
@@ -116,4 +129,41 @@ pub async fn knows_cluster_id(url: &str, id: &str) -> Option<bool> {
         return Some(false);
     }
     Some(response.bytes().await.ok()? == id.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
+
+    use kepler_protocol::access::CallerId;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The account at a node that accepts the key, and then answers the question for its cluster like this.
+    async fn account_after(status: u16, cluster: Value) -> Result<Account> {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let url = format!("http://{}", listener.local_addr()?);
+        let me = json!({ "id": CallerId::Root, "grants": [], "knows_cluster": true });
+        std::thread::spawn(move || {
+            for (status, body) in [(200, me), (status, cluster)] {
+                let (mut stream, _) = listener.accept().expect("a connection");
+                BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+                write!(stream, "HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{body}").expect("written");
+            }
+        });
+        Client::new(&Login { url, token: Some("token".to_owned()), ..Login::default() })?.account().await
+    }
+
+    #[tokio::test]
+    async fn an_account_lacks_its_cluster_only_if_the_key_may_not_ask() {
+        let forbidden = account_after(403, Value::Null).await.expect("an account");
+        assert_eq!(forbidden.cluster, None);
+        let ended = account_after(401, Value::Null).await.expect_err("the key has just ended");
+        assert_eq!(ended.status(), Some(401));
+        let outside = json!({ "members": [], "ring": { "version": "", "digest": "" } });
+        let early = account_after(200, outside).await.expect_err("the node is no member yet");
+        assert!(matches!(early.failure(), Some(Failure::Unavailable(_))), "{early:#}");
+    }
 }

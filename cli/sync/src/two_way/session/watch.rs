@@ -21,6 +21,7 @@ use super::signals::Signals;
 use crate::two_way::Config;
 use crate::two_way::feed::FolderRenamed;
 use crate::two_way::state::{ANSWER, MissingStateError, Settings, State};
+use crate::two_way::status::refusals::{OutdatedLoginError, note_key_reset};
 use crate::two_way::status::{Condition, Notices, PauseError, unless_paused};
 
 /// Between full scans, which find what events missed.
@@ -44,10 +45,12 @@ const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
 /// After this many retries, which take about a minute, the user is notified of a failure of any kind.
 const LASTING_AFTER: u32 = 6;
 
-/// Runs until the key is refused or the program is stopped. A new login of the same cluster and user replaces `client`.
+/// Runs until the key is revoked or the program is stopped. A new login of the same cluster and user replaces `client`.
 pub async fn run(client: &mut Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
     let mut signals = Signals::new()?;
-    let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
+    let uses_saved_login = client.uses_saved_login();
+    let mut watch =
+        Watch { output, config, uses_saved_login, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
         let error = match watch.open_and_follow(client, local, &mut signals).await {
             Ok(renewed) => {
@@ -69,6 +72,8 @@ pub async fn run(client: &mut Client, output: &Output, local: &Path, config: &Co
 struct Watch<'a> {
     output: &'a Output,
     config: &'a Config,
+    /// Whether `kepler login` can give it a new key, so that it waits for one after a key reset.
+    uses_saved_login: bool,
     /// Those of the last round, which are not repeated.
     warnings: BTreeSet<causes::Message>,
     /// Whether the last round was refused with 401.
@@ -123,8 +128,11 @@ impl Watch<'_> {
         loop {
             timers.fire(folder, session);
             let news = news(folder, session.store_changed(), session.trash_changed(), timers.next());
-            let ended =
+            let mut ended =
                 session.round(report.get_or_insert_with(|| self.config.report(self.output)), news).await;
+            if self.uses_saved_login {
+                ended = ended.map_err(note_key_reset);
+            }
             if !matches!(ended, Ok(Condition::Working))
                 && let Some(report) = report.take()
             {
@@ -166,7 +174,7 @@ impl Watch<'_> {
             format!("some folders are not watched, so they are scanned every minute: {why}").into()
         }));
         // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
-        let is_unauthorized = ended.as_ref().is_err_and(|error| error.status() == Some(401));
+        let is_unauthorized = ended.as_ref().is_err_and(is_key_refused);
         let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
         let may_recover = is_unauthorized && !was_unauthorized;
         match &ended {
@@ -278,7 +286,12 @@ fn is_final(error: &anyhow::Error) -> bool {
     error.is::<MissingStateError>()
         || error.is::<FolderRenamed>()
         || State::is_damage(error)
-        || error.status() == Some(401)
+        || is_key_refused(error)
         || Cause::of(error) == Cause::Usage
         || exit::reader_left(error)
+}
+
+/// Whether the node has refused the key, and the sync does not wait for a new login.
+fn is_key_refused(error: &anyhow::Error) -> bool {
+    error.status() == Some(401) && !error.is::<OutdatedLoginError>()
 }

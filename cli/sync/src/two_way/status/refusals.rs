@@ -7,7 +7,7 @@ use kepler_requests::{Client, ErrorExt as _, Failure, knows_cluster_id};
 
 use crate::two_way::state::{Home, Settings};
 
-/// The cluster has another certificate than the login has pinned.
+/// The cluster has another certificate than the login has pinned, or has reset its keys.
 #[derive(Debug, thiserror::Error)]
 #[error("the cluster no longer accepts this login")]
 pub struct OutdatedLoginError;
@@ -37,4 +37,11 @@ pub async fn explain(mut error: Error, client: &Client, home: &Home) -> Error {
         }
         (_, Some(_)) => error,
     }
+}
+
+/// Makes an [`OutdatedLoginError`] of a refusal that is due to a key reset. A reset replaces the certificate only at its end,
+/// and open connections outlast that.
+pub fn note_key_reset(error: Error) -> Error {
+    let is_reset = error.problem().is_some_and(|problem| problem.reason.as_deref() == Some("keys-reset"));
+    if is_reset && !error.is::<OtherServerError>() { error.context(OutdatedLoginError) } else { error }
 }

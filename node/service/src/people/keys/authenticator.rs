@@ -63,6 +63,15 @@ impl Authenticator {
         })
     }
 
+    /// Whether a key reset explains why a key is refused. A reset changes every secret, so a key with a proved secret has ended
+    /// in another way. The exception is a restored key, which keeps its secret until late in the reset.
+    pub fn may_have_ended_by_reset(&self, is_proved: bool) -> BoxFuture<'_, Result<bool, ReadError>> {
+        Box::pin(async move {
+            let Some(masters) = self.secrets.masters().await? else { return Ok(false) };
+            Ok(masters.is_resetting || masters.generation > 0 && !is_proved)
+        })
+    }
+
     /// The id and secret behind an S3 access key whose name its creator chose, also if the key has ended.
     pub fn chosen_key<'a>(
         &'a self,

@@ -172,7 +172,7 @@ impl Secrets {
         Ok(self.procedures.change(Singleton, swap).await?.is_some())
     }
 
-    async fn masters(&self) -> Result<Option<Arc<MasterSecrets>>, ReadError> {
+    pub(super) async fn masters(&self) -> Result<Option<Arc<MasterSecrets>>, ReadError> {
         let now = self.store.now();
         if let Some(known) = self.known.masters(now) {
             return Ok(known);
