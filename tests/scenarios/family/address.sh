@@ -146,10 +146,11 @@ browser=$!
 exec 3>faults
 fault=none eventually by_tab
 app_key=$(<app-key)
-# Without this path, the system resolves no local names.
 stem=${url#http://}
 stem=${stem%%.*}
-LD_LIBRARY_PATH='' kepler login "${stem^^}" --user anna <password | tee logged-in
+# Without this path, the system resolves no local names. A lookup fails if the machine that holds the name stalls for 2.5 s.
+log_in_by_stem() { LD_LIBRARY_PATH='' kepler login "${stem^^}" --user anna <password >logged-in; }
+eventually log_in_by_stem
 grep -qF "logged in at $url " logged-in || fail "the name is not completed: $(cat logged-in)"
 for fault in 'udp dport 5353' 'udp sport 5353 udp dport != 5353'; do
   nft "table ip laptop { chain in { type filter hook input priority 0; $fault drop; }; }"
