@@ -170,9 +170,10 @@ impl Drive {
             self.rename_folder(&from, &to, replace).await?;
             None
         } else {
+            let known = [&from, &to].map(|path| self.tree.lock().base(path));
             let from = self.store.name(&from)?;
             let to = self.store.name(&to)?;
-            Some(StoreItem::File(self.store.rename(&from, &to, replace).await.map_err(errno)?))
+            Some(StoreItem::File(self.store.rename(&from, &to, replace, known).await.map_err(errno)?))
         };
         self.remove(new.0, &to).await?;
         let mut tree = self.tree.lock();

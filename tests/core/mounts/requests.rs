@@ -1,4 +1,4 @@
-//! How many requests a mount sends to create, delete and read files.
+//! How many requests a mount sends to create, rename, delete and read files.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -57,6 +57,30 @@ async fn a_create_takes_two_requests_and_a_delete_in_a_scan_one() -> Result<()> 
     // Eight lookups start a scan, and two more come with its three pages. A page lasts a second, so a slow machine may start
     // over once a second.
     ensure!(sent.len() - FILES <= 13 * (1 + seconds), "in {seconds} s: {sent:#?}");
+    mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rename_lists_its_names_only_if_another_client_changed_them() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    let relay = Relay::start(&cluster.nodes).await?;
+    let mount = Mount::new(&relay.only(), &[])?;
+    fs::write(mount.path("saved"), "first")?;
+    fs::write(mount.path("draft"), "second")?;
+    take(&relay);
+    fs::rename(mount.path("draft"), mount.path("saved"))?;
+    let sent = take(&relay);
+    ensure!((count(&sent, "POST /v1/move"), count(&sent, "GET /v1/files?")) == (1, 0), "{sent:#?}");
+
+    for (changed, expected) in [("saved", "ours"), ("draft", "theirs")] {
+        fs::write(mount.path("draft"), "ours")?;
+        fs::metadata(mount.path("saved"))?;
+        node.put(changed, "theirs").await?;
+        fs::rename(mount.path("draft"), mount.path("saved"))?;
+        ensure!(fs::read_to_string(mount.path("saved"))? == expected, "{changed} was changed");
+        ensure!(node.list().await?.len() == 1, "{changed} was changed");
+    }
     mount.end()
 }
 

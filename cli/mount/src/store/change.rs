@@ -66,18 +66,35 @@ impl Store {
         self.client.get().call(delete).condition(&condition(Some(head))).send().await
     }
 
-    /// Renames a file and returns its new entry.
+    /// Renames a file and returns its new entry. `known` has the last known heads of `from` and `to`, which save their lookups.
     ///
     /// # Errors
     /// The file is missing or has conflicts, or the target exists and `replace` is false.
-    pub async fn rename(&self, from: &Name, to: &Name, replace: bool) -> Result<Entry> {
+    pub async fn rename(
+        &self,
+        from: &Name,
+        to: &Name,
+        replace: bool,
+        known: [Option<Entry>; 2],
+    ) -> Result<Entry> {
         let leaving = self.own_changes.begin(ChangeKind::Delete, from);
         let arriving = self.own_changes.begin(ChangeKind::Write, to);
         let mut retry = Retry::default();
         let mut races = 0;
         let mut tried = None::<Entry>;
+        // The move is conditional on both heads, so the node refuses it if either is outdated. Only a lookup deletes strays.
+        let has_strays = self.strays.is_expected(from) || self.strays.is_expected(to);
+        let mut guess = match known {
+            [Some(here), there] if here.name == *from && !has_strays => {
+                Some((Some(here), there.filter(|_| replace)))
+            }
+            _ => None,
+        };
         let arrived = loop {
-            let (here, there) = tokio::try_join!(self.entry(from), self.entry(to))?;
+            let (here, there) = match guess.take() {
+                Some(heads) => heads,
+                None => tokio::try_join!(self.entry(from), self.entry(to))?,
+            };
             if let Some(tried) = tried.filter(|_| retry.may_have_applied)
                 && here.as_ref().is_none_or(|here| !is_same(here, &tried))
             {
@@ -100,6 +117,7 @@ impl Store {
             let call = client.call_with(MoveFile::default(), &request).condition(&condition(there.as_ref()));
             match deadline::limit(Duration::ZERO, call.send()).await {
                 Ok(receipt) => {
+                    deadline::note_answer();
                     let FileEntry { content_type, attributes, .. } = FileEntry::clone(&here);
                     break Arc::new(FileEntry { content_type, attributes, ..entry_of(receipt) });
                 }
