@@ -165,6 +165,19 @@ fn a_member_that_writes_do_not_wait_for_is_named_once() {
 }
 
 #[test]
+fn a_single_writer_blames_the_link_unless_the_disk_is_slow() {
+    let said = |slow_commit_ms| {
+        reasons(&health(3, &[], |n, node| match n {
+            0 => node.slow_commit_ms = slow_commit_ms,
+            2 => node.lagging.push(id("n0")),
+            _ => {}
+        }))
+    };
+    assert!(said(None).starts_with("copies from n2 to n0 are slow"), "{}", said(None));
+    assert!(said(Some(300)).contains("n0 is slow to store its copies"), "{}", said(Some(300)));
+}
+
+#[test]
 fn a_slow_disk_is_named() {
     let health = health(3, &[], |n, node| node.slow_commit_ms = (n == 2).then_some(300));
     assert_eq!((health.status, &health.about[..]), (HealthStatus::Degraded, &[Some(id("n2"))][..]));

@@ -169,7 +169,18 @@ fn slow_disk(node: &NodeHealth) -> Option<HealthProblem> {
 fn lagging(nodes: &[NodeHealth]) -> impl Iterator<Item = HealthProblem> {
     let late: BTreeSet<NodeId> = nodes.iter().flat_map(|node| &node.lagging).copied().collect();
     late.into_iter().map(move |late| {
-        let writers = listed(&nodes_where(nodes, |node| node.lagging.contains(&late)));
+        let writers = nodes_where(nodes, |node| node.lagging.contains(&late));
+        let has_slow_disk = nodes.iter().any(|node| node.node == late && node.slow_commit_ms.is_some());
+        // A single writer cannot tell a slow member from a full link of its own.
+        let is_at_fault = writers.len() > 1 || has_slow_disk;
+        let writers = listed(&writers);
+        if !is_at_fault {
+            let text = format!(
+                "copies from {writers} to {late} are slow, so quorum writes through {writers} do not wait for them"
+            );
+            let remedy = format!("Check the link between {writers} and {late}, and the disk of {late}");
+            return note(ProblemKind::LAGGING, text).on(late).remedy(remedy);
+        }
         let text = format!(
             "{late} is slow to store its copies, so quorum writes through {writers} do not wait for it"
         );

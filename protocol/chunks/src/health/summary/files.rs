@@ -57,6 +57,14 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
 
 /// The sentence about machines that do not keep up with their copies.
 fn backlog(machines: &Machines, health: &Health) -> Option<String> {
+    let (behind, oldest_secs) = machines_behind(machines, health)?;
+    let time = roughly(oldest_secs.saturating_mul(1_000));
+    let up_to = if behind.len() > 1 { "up to " } else { "" };
+    Some(format!("{} {up_to}{time} behind with new files.", they_are(&behind)))
+}
+
+/// Those machines, and the age of the oldest copy that is queued for them, in seconds.
+pub(super) fn machines_behind(machines: &Machines, health: &Health) -> Option<(BTreeSet<NodeId>, u64)> {
     let mut behind = BTreeSet::new();
     let mut oldest_secs = None;
     for node in health.nodes.iter().filter(|node| node.queue_oldest_secs >= Some(OWED_FOR_LONG_SECS)) {
@@ -68,9 +76,7 @@ fn backlog(machines: &Machines, health: &Health) -> Option<String> {
             oldest_secs = oldest_secs.max(node.queue_oldest_secs);
         }
     }
-    let time = roughly(oldest_secs?.saturating_mul(1_000));
-    let up_to = if behind.len() > 1 { "up to " } else { "" };
-    Some(format!("{} {up_to}{time} behind with new files.", they_are(&behind)))
+    Some((behind, oldest_secs?))
 }
 
 /// The sentences about machines that were restored, and whose later files no other machine has.

@@ -8,7 +8,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
-use super::{SummaryFacts, ailments, room};
+use super::{SummaryFacts, ailments, files, room};
 use crate::health::lost_majority::LostMajority;
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
@@ -22,6 +22,9 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
     remedies.extend(facts.failed_backups.iter().map(|name| check_backup(name)));
     remedies
         .extend(health.problems.iter().filter(|problem| problem.needs_attention()).filter_map(for_problem));
+    if let Some((behind, _)) = files::machines_behind(machines, health) {
+        remedies.extend(behind.into_iter().map(for_backlog));
+    }
     if let Some(leftovers) = facts.after_reset {
         // A paused backup counts as late, but a thief knows its password.
         for name in &leftovers.paused_backups {
@@ -52,6 +55,12 @@ fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
         _ => return None,
     };
     Some(Remedy::new("start-machine", text).about(id.as_str()))
+}
+
+fn for_backlog(id: NodeId) -> Remedy {
+    let text =
+        format!("Leave {id} on until it has caught up. If it stays behind, check its network and disks.");
+    Remedy::new("check-network", text).about(id.as_str())
 }
 
 /// A machine that is away may restore the majority, or have the latest files. So it is to be started first.

@@ -421,6 +421,9 @@ fn a_slower_machine_is_named_only_once_it_falls_behind() {
     assert!(!keeping_up.files.text.contains("n2"), "{keeping_up:?}");
     let behind = summary(&[], 720);
     assert!(behind.files.text.contains("n2 is 12 minutes behind with new files."), "{behind:?}");
+    let advises_waiting = |remedy: &kepler_api::Remedy| remedy.text.starts_with("Leave n2 on");
+    assert!(behind.remedies.iter().any(advises_waiting), "{behind:?}");
+    assert!(!keeping_up.remedies.iter().any(advises_waiting), "{keeping_up:?}");
     assert!(!summary(&[2], 720).files.text.contains("behind"));
 }
 
