@@ -77,7 +77,7 @@ pub struct Verdict {
     pub differing: Vec<(NodeId, ChunkId)>,
     /// The nodes that can make what is lacking, the one for which it is cheapest first.
     pub makers: Vec<NodeId>,
-    /// The owners' pieces if all are in place under the cluster's redundancy, or the shard that an heir holds; else empty.
+    /// The owners' pieces if all are in place under the cluster's redundancy, or the piece that an heir holds; else empty.
     pub complete: Vec<Slot>,
     /// Pieces beside those of a complete stripe. They may be released against promises for those.
     pub surplus: Vec<(NodeId, ChunkId)>,
@@ -324,13 +324,13 @@ impl Stripe {
         verdict
     }
 
-    /// What `me`, which leaves, can do with a shard that no complete stripe will release: send it to an heir among `staying`,
-    /// and then release it. `None` if there is no such shard, an owner under `goal` has not answered, or no node can take it.
+    /// What `me`, which leaves, can do with a piece that no complete stripe will release: send it to an heir among `staying`,
+    /// and then release it. `None` if there is no such piece, an owner under `goal` has not answered, or no node can take it.
     ///
-    /// That is a shard of an unreadable chunk, or one whose references were lost while the owners see no need for theirs.
+    /// That is a shard of an unreadable chunk, or a piece whose references were lost while the owners see no need for theirs.
     ///
     /// The heir is a node with the fewest other pieces, because missing holders may return and the margin is then as before.
-    /// Among those, one that holds the shard comes first, and then its owner.
+    /// Among those, one that holds the piece comes first, and then its owner. Only an owner of copies promises a whole copy.
     pub fn hand_over(
         &self,
         me: NodeId,
@@ -338,7 +338,8 @@ impl Stripe {
         staying: &[NodeId],
         layout: impl Fn(Redundancy) -> Layout,
     ) -> Option<Verdict> {
-        let own = self.of(&me).iter().find(|piece| piece.kept && piece.shard.is_some())?;
+        let is_striped = |piece: &HeldPiece| piece.shard.is_some() || goal.scheme().is_some();
+        let own = self.of(&me).iter().find(|piece| piece.kept && is_striped(piece))?;
         let piece = self.chunk.piece(own.shard);
         let usual = self.judge(me, goal, false, &layout);
         let is_stuck =
@@ -357,7 +358,8 @@ impl Stripe {
             (others, slot.held.is_none(), !slots.contains(slot))
         };
         let candidates = staying.iter().map(|&node| Slot { node, piece, held: self.find(&node, own.shard) });
-        let heir = candidates.filter(can_take).min_by_key(rank)?;
+        let may_promise = |slot: &Slot| own.shard.is_some() || slots.contains(slot);
+        let heir = candidates.filter(may_promise).filter(can_take).min_by_key(rank)?;
         Some(match heir.held {
             None => Verdict { lacking: vec![(heir.node, piece)], makers: vec![me], ..Verdict::default() },
             Some(_) => Verdict { complete: vec![heir], surplus: vec![(me, piece)], ..Verdict::default() },

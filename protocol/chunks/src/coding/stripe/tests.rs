@@ -267,3 +267,20 @@ fn a_leaving_node_hands_a_shard_that_no_stripe_releases_to_the_node_with_the_few
     assert_eq!(lost(". 1 02 .", false).unwrap(), ",n2:0,n3:0");
     assert_eq!([lost(". 1 2 .", true), lost(". 1 . .", false)], [None, None]);
 }
+
+#[test]
+fn a_leaving_node_hands_over_a_whole_copy_whose_references_were_lost() {
+    let lost = |shard, kept| HeldPiece { shard, references: 0, kept };
+    let hand_over = |first: &[HeldPiece], goal| {
+        let mut stripe = stripe(". 1 2 .");
+        stripe.answer(node(0), first.to_vec());
+        stripe.answer(node(3), vec![lost(None, true)]);
+        let verdict = stripe.hand_over(node(3), goal, &layout(CODED).owners, layout)?;
+        Some([words(&verdict.lacking), words(&verdict.surplus)].join(","))
+    };
+    let garbage = lost(SCHEME.shard(0), false);
+    assert_eq!(hand_over(&[garbage], CODED).unwrap(), "n0:c,");
+    assert_eq!(hand_over(&[garbage, lost(None, true)], CODED).unwrap(), ",n3:c");
+    assert_eq!(hand_over(&[lost(SCHEME.shard(0), true)], CODED), None, "the stripe releases it");
+    assert_eq!(hand_over(&[garbage], Redundancy::Copies), None, "the handoff of copies releases it");
+}

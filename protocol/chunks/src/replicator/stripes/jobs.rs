@@ -2,7 +2,7 @@
 //!
 //! A *stripe* is all pieces of a chunk on all nodes. Its *margin* is the number of holders that it can lose and stay readable.
 //! It is *complete* when each owner has its piece in the cluster's redundancy. Any further piece is then *surplus*.
-//! "Owner" includes a *stand-in*, which holds the shard of a full owner, and an *heir*, which takes a leaving node's shard.
+//! "Owner" includes a *stand-in*, which holds the shard of a full owner, and an *heir*, which takes a leaving node's piece.
 //!
 //! A job asks the possible holders what they have. [`Stripe::judge`] turns the replies into a [`Verdict`], and the first row
 //! that matches applies:

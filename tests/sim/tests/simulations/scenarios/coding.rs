@@ -29,11 +29,11 @@ fn members_finish_leaving_while_disks_fill_and_empty() {
     sweep(CHANGING, &seeds(15, 1), forgetting_setup(), plan, has_coded);
 }
 
-/// It returns with the last shards of deleted files in the first seed, and with a shard whose references were lost in the
-/// second.
+/// It returns with the last shards of deleted files in the first seed. In the others it has a shard, or a whole copy, whose
+/// references were lost.
 #[test]
 fn a_leaver_that_is_forgotten_and_returns_finishes_leaving() {
-    for (shape, seed) in CHANGING.into_iter().zip([16, 23]) {
+    for (shape, seed) in [(CHANGING[0], 16), (CHANGING[1], 23), (CHANGING[1], 270_104)] {
         assert_eq!(run(&filling(changing(shape, seed)), forgetting_setup()).violations, []);
     }
 }
