@@ -13,7 +13,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, Node, is_full, random_bytes};
 use kepler_tests::files::MIB;
 use kepler_tests::network::Traffic;
-use kepler_tests::waits::eventually;
+use kepler_tests::waits::{eventually, try_eventually};
 use reqwest::StatusCode;
 
 /// Three nodes with an uplink of so many Mbit/s each.
@@ -88,13 +88,24 @@ async fn a_large_upload_crosses_a_full_local_link_once() -> Result<()> {
     let cluster = homes(40, &[("CHUNK_SIZE_MB", "1")]).await?;
     distant::await_anti_entropy(&cluster).await?;
     let chunks = 24;
-    let film = random_bytes(6, chunks * MIB);
-    cluster.nodes[0].try_put("film", "?durability=all", film).await?.error_for_status()?;
-    ensure!(cluster.nodes.iter().all(|node| large_chunks(node) == chunks), "an acknowledged copy is missing");
-    // The first chunks are sent directly, because the link is not measured yet.
-    let sent = cluster.network().uplink_bytes(0)? as f64 / (chunks * MIB) as f64;
-    ensure!(sent < 1.9, "the file crossed the link {sent:.2} times");
-    Ok(())
+    let mut films = 0;
+    // A peer whose first answers were delayed counts as distant or slower, and joins no chain until it has answered promptly.
+    try_eventually("a film crosses the link once", async || {
+        films += 1;
+        let before = cluster.network().uplink_bytes(0)?;
+        let film = random_bytes(films as u64, chunks * MIB);
+        cluster.nodes[0]
+            .try_put(&format!("film-{films}"), "?durability=all", film)
+            .await?
+            .error_for_status()?;
+        let has_all = |node| large_chunks(node) == films * chunks;
+        ensure!(cluster.nodes.iter().all(has_all), "an acknowledged copy is missing");
+        let sent = (cluster.network().uplink_bytes(0)? - before) as f64 / (chunks * MIB) as f64;
+        println!("film {films} crossed the link {sent:.2} times");
+        // The first chunks are sent directly, because the link is not full yet.
+        Ok(sent < 1.6)
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
