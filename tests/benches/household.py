@@ -42,7 +42,7 @@ LIMITED_LINKS = Conditions(megabits=setting("BENCH_LINK_MBIT", 200))
 
 SMALL_BYTES = 4096
 SAMPLES_PER_TURN = 3
-# Enough for a node to learn the latencies of the others, and to write the anchor of the empty chunk.
+# Enough for a node to learn the latencies of the others.
 WARM_UP_PUTS = 20
 # The share of a full Ethernet frame that is TCP's payload.
 PAYLOAD_SHARE = 1448 / 1514
@@ -133,7 +133,6 @@ def houses(conditions: Conditions) -> Iterator[list[tuple[str, House]]]:
             house.nodes.wait_for(put, house, {"If-None-Match": "*"})
             for _ in range(WARM_UP_PUTS):
                 put(house)
-                house.request("PUT", f"/v1/files/{new_name()}")
         yield started
 
 

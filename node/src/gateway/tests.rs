@@ -11,7 +11,6 @@ mod client;
 mod connections;
 mod dav;
 mod dav_clients;
-mod empty_files;
 mod ended_links;
 mod first_run;
 mod history;

@@ -6,11 +6,9 @@
 //! | `originals` | finds stored files that a write copies from, and adds references to their chunks |
 //! | `labels` | the S3 version id and object lock of a write |
 //! | `clock` | the time of a write |
-//! | `empty_chunk` | lets a write without content skip its chunk |
 //! | `open_write` | one write from its dot to its publication |
 
 mod clock;
-mod empty_chunk;
 mod labels;
 mod open_write;
 mod originals;
@@ -33,7 +31,6 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Fate, Moved, Version};
 use tokio_util::task::TaskTracker;
-use tracing::warn;
 
 pub use self::labels::Role;
 pub use self::open_write::Backend;
@@ -166,26 +163,10 @@ impl Writer {
         let published = write.publish(stored, source_file, options.by).await;
 
         drop(reservation);
-        match &published {
-            Ok(receipt) if receipt.size == 0 && !name.is_system() => {
-                if let Err(error) = self.anchor_empty_chunk().await {
-                    warn!(%error, "could not write the anchor of the empty chunk; retrying later");
-                }
-            }
-            Ok(_) => {}
-            Err(error) => self.clean_up(&name, dot, error).await,
+        if let Err(error) = &published {
+            self.clean_up(&name, dot, error).await;
         }
         published
-    }
-
-    /// Writes the [anchor](empty_chunk) if it is due.
-    async fn anchor_empty_chunk(&self) -> Result<(), WriteError> {
-        let Some(request) = self.backend.anchor.note_empty_write().await? else { return Ok(()) };
-        match self.write(request, Options::default()).await {
-            // Another node has written it, or a member predates system names.
-            Ok(_) | Err(WriteError::PreconditionFailed { .. } | WriteError::MemberTooOld(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 
     async fn describe(&self, request: WriteRequest, options: &Options) -> Result<WritePlan, WriteError> {

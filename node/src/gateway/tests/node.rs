@@ -110,20 +110,9 @@ impl TestNode {
 
     /// Runs SQL on the node's database, behind its back.
     pub fn alter_database(&self, sql: &str) {
-        self.open_database().execute_batch(sql).unwrap();
-    }
-
-    /// Counts the rows of a table, which a `WHERE` clause may follow.
-    pub fn count_rows(&self, table: &str) -> i64 {
-        self.open_database()
-            .query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get(0))
-            .unwrap()
-    }
-
-    fn open_database(&self) -> rusqlite::Connection {
         let db = rusqlite::Connection::open(self.data.path().join("kepler.db")).unwrap();
         db.busy_timeout(PATIENCE).unwrap();
-        db
+        db.execute_batch(sql).unwrap();
     }
 
     /// Removes the file of the chunk at `index` of a large file from the disk.

@@ -19,7 +19,7 @@ use kepler_replication::Handles;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, PlacedChunk, Source};
 use kepler_types::access::CallerId;
-use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
+use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::chunker::Leaf;
 use kepler_types::file_meta::{Time, pinned};
 use kepler_types::manifest::{Builder, Finished, Node};
@@ -33,7 +33,6 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::clock::Clock;
-use super::empty_chunk::EmptyChunkAnchor;
 use super::originals::{Originals, StoredChunk};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
@@ -81,7 +80,6 @@ pub struct Backend {
     /// Notified when copies are added to the replication queue.
     pub queue_grew: Arc<Notify>,
     pub(super) clock: Clock,
-    pub(super) anchor: EmptyChunkAnchor,
 }
 
 impl Backend {
@@ -92,17 +90,8 @@ impl Backend {
         names: Arc<Names>,
         queue_grew: Arc<Notify>,
     ) -> Self {
-        let anchor = EmptyChunkAnchor::new(names.clone());
         let originals = Arc::new(Originals::new(names, chunks.clone(), handles.store.clone()));
-        Self {
-            handles: handles.clone(),
-            catalog,
-            chunks,
-            originals,
-            queue_grew,
-            clock: Clock::default(),
-            anchor,
-        }
+        Self { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock: Clock::default() }
     }
 
     /// The deadline of a write whose last byte has just arrived.
@@ -261,14 +250,7 @@ impl OpenWrite {
                         admitted.add(next.size()).await?;
                     }
                     let leaf = match next {
-                        Some(Next::New(leaf)) => {
-                            if leaf.is_empty() && self.backend.anchor.covers(self.durability).await? {
-                                let id = ChunkId::of(Codec::Raw, b"");
-                                builder.push(id, 0).map_err(|e| WriteError::Store(e.into()))?;
-                                continue;
-                            }
-                            Some(leaf)
-                        }
+                        Some(Next::New(leaf)) => Some(leaf),
                         Some(Next::Stored(leaf)) => {
                             kept.push(leaf);
                             if kept.len() < MOST_REFERRED {
