@@ -45,6 +45,14 @@ demand_device() { { [ -c "$1" ] && true <>"$1"; } 2>/dev/null || skip "access to
 # scaled FULL SMALL: prints the first value with FULL=1, and otherwise the second.
 scaled() { if [ "${FULL:-}" = 1 ]; then echo "$1"; else echo "$2"; fi; }
 
+# guide_block PAGE HEADING [NUMBER]: prints the first block of code below that heading of docs/guide/PAGE, or a later one.
+guide_block() {
+  awk -v heading="$2" -v wanted="${3:-1}" '
+    /^```/ { is_code = !is_code; count += is_code; next }
+    !is_code && /^#+ / { is_below = substr($0, length($1) + 2) == heading; count = 0 }
+    is_code && is_below && count == wanted' "$root/docs/guide/$1" | grep '' || fail "$1 has no such block below $2"
+}
+
 # Runs the calling script again with its own network, mounts and process table, so that nothing it starts outlives it.
 # An ordinary user becomes root of a user namespace, which has no other user.
 isolate() {

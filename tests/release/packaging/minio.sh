@@ -6,9 +6,7 @@ export MC_UPDATE=off MINIO_UPDATE=off
 
 # follow HEADING: runs the first block of commands below it.
 follow() {
-  awk -v heading="## $1" '$0 == heading { found = 1 } inside && /^```/ { exit } inside; found && /^```sh/ { inside = 1 }' \
-    "$root/docs/guide/MINIO.md" >block
-  [ -s block ] || fail "the page has no commands below $1"
+  guide_block MINIO.md "$1" >block
   bash -e block >/dev/null
 }
 service() { docker-compose -f examples/compose.one-node.yaml config --format json | jq --raw-output ".services.kepler | $1"; }

@@ -14,10 +14,17 @@ export function composeFile(image: string, name: string, invitation: string): st
     restart: unless-stopped
     stop_grace_period: 60s
     network_mode: host
+    # Docker Desktop: remove network_mode and MDNS,
+    # and use the three settings that start with #.
+    # ports: ["3000:3000", "4000:4000/udp", "5100:5100"]
     environment:
       NODE_ID: "${name}"
       INVITATION: "${invitation}"
       MDNS: "on"
+      # A Synology uses port 5000, and needs this:
+      # TRANSFER_PORT: "5100"
+      # With Docker Desktop, this computer's address:
+      # ADVERTISE_ADDR: 10.0.0.5
     volumes: ["data:/data"]
 
 volumes: {data: {}}
