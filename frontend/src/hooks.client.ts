@@ -1,9 +1,11 @@
 import type { ClientInit, HandleClientError } from '@sveltejs/kit';
 import { api } from '$lib/api';
+import { finishMove } from '$lib/state/local-name';
 import { session } from '$lib/state/session.svelte';
 
-/** After a failover, redeems the handover ticket before the app starts, and removes it from the address bar. */
+/** After a move to the local name or a failover, redeems the code or the ticket before the app starts, and removes it from the address bar. */
 export const init: ClientInit = async () => {
+	await finishMove();
 	const fragment = location.hash;
 	if (!api.handover.isIn(fragment)) return;
 	history.replaceState(null, '', location.pathname + location.search);

@@ -14,15 +14,20 @@ import { acceptWelcome, addPerson } from '../../harness/browser/family.mjs';
 const [url, numericUrl, token] = process.argv.slice(2);
 
 /**
- * The owner ends the first run at a machine's number, and invites anna.
+ * The owner ends the first run at a machine's number, arrives at the local name with a home-only key, and invites anna.
  *
  * @param {import('playwright-core').Browser} browser
  * @returns {Promise<string>} her welcome link
  */
 async function invite(browser) {
 	const page = await open(browser, `${numericUrl}/settings/setup?step=end`, { token });
-	await page.getByRole('link', { name: url }).waitFor();
+	const sent = [];
+	page.on('request', (request) => request.url().startsWith(url) && sent.push(request.headers().authorization));
+	await page.getByText(`Bookmark ${url}`).waitFor();
 	await page.getByRole('link', { name: 'Open your files' }).click();
+	await page.getByRole('button', { name: 'Upload files', exact: true }).waitFor();
+	assert.equal(page.url(), `${url}/files/`);
+	assert.match([...new Set(sent.filter(Boolean))].join(), /^Bearer KPATHOME\w+\.\w+$/);
 	const welcome = await addPerson(page, 'anna');
 	await page.context().close();
 	return welcome;

@@ -8,6 +8,8 @@ import { anySignal, timeoutSignal } from './signals';
 const TRUSTED_MS = 30_000;
 const MEMBER_TIMEOUT_MS = 3_000;
 const OWN_TIMEOUT_MS = 15_000;
+/** A system may ask DNS for a local name first, and wait five seconds for it. */
+const NAME_TIMEOUT_MS = 10_000;
 
 class ClusterIdentity {
 	#id: string | null = null;
@@ -54,6 +56,9 @@ class ClusterIdentity {
 		this.#trustedUntil = Date.now() + TRUSTED_MS;
 	}
 }
+
+/** Whether the cluster with this id answers at a local name, which any device can claim. */
+export const confirmsAtName = (origin: string, id: string): Promise<boolean> => confirms(origin, id, timeoutSignal(NAME_TIMEOUT_MS));
 
 async function confirms(origin: string, id: string, signal: AbortSignal): Promise<boolean> {
 	try {

@@ -30,6 +30,18 @@ export const signInAddress = (origin: string, code: string): string => `${origin
 /** The code in the fragment of a sign-in link; null for any other fragment. */
 export const readSignInCode = (hash: string): string | null => /^#signin=(\w+\.\w+)/.exec(hash)?.[1] ?? null;
 
+/** The fragment with which a tab signs itself in at the local name. `stay`: the key is kept after the last tab is closed. */
+export const moveFragment = (code: string, stay: boolean): string => `#signin=${code}&move=${stay ? 'stay' : 'tab'}`;
+
+/** Reads a {@link moveFragment}; null for any other fragment. */
+export function readMove(hash: string): { code: string; stay: boolean } | null {
+	const [, code, mode] = /^#signin=(\w+\.\w+)&move=(stay|tab)$/.exec(hash) ?? [];
+	return code ? { code, stay: mode === 'stay' } : null;
+}
+
+/** Whether the key with this id works only from the home network. */
+export const isHomeOnly = (id: string): boolean => id.startsWith('KPATHOME');
+
 /** The one-time link with which a user chooses a password. */
 export const welcomeAddress = (origin: string, code: string, user: string): string => `${origin}/#welcome=${code}&user=${encodeURIComponent(user)}`;
 

@@ -2,12 +2,14 @@
  * Where to go when the node that served this page is gone, or unfit.
  *
  * Nodes know no CORS, so this page cannot talk to another member: it can only see that there is one, and
- * go there as a whole, to the same screen. A page at the cluster's https or local name stays, and waits for the name to move.
+ * go there as a whole, to the same screen. If no member answers at its address, as after a new router, it goes to the local name.
+ * A page at the cluster's https or local name stays, and waits for the name to move.
  */
 import { api, type Member } from '$lib/api';
 import { identity } from '$lib/api/identity';
-import { hasLocalName } from '$lib/format/links';
+import { hasLocalName, isHomeOnly } from '$lib/format/links';
 import { live } from './live.svelte';
+import { reachableLocalOrigin } from './local-name';
 import { session } from './session.svelte';
 import { hasUnfinishedWork } from './unsaved';
 
@@ -55,9 +57,10 @@ class Failover {
 		return `${origin}${location.pathname}${location.search}`;
 	}
 
-	/** This screen on another member. */
-	target(origin = this.found?.origin ?? ''): string {
-		return this.unconfirmedTarget(origin) + this.#handover;
+	/** This screen on another member. The ticket carries this tab's key, and the local name may get only a home-only one. */
+	target(origin = this.found?.origin ?? location.origin): string {
+		const mayGetKey = !hasLocalName(origin) || isHomeOnly(session.me?.id ?? '');
+		return this.unconfirmedTarget(origin) + (mayGetKey ? this.#handover : '');
 	}
 
 	async #renewHandover(): Promise<void> {
@@ -107,6 +110,10 @@ class Failover {
 				return;
 			}
 		}
+		// The name may still lead to a machine that answers but is unfit.
+		if (live.link !== 'lost') return;
+		const origin = await reachableLocalOrigin();
+		if (origin !== null) this.found = { id: new URL(origin).hostname, origin };
 	}
 }
 

@@ -16,10 +16,12 @@
 	import { folderHref } from '$lib/format/names';
 	import { testedAlerts } from '$lib/state/alert-tests';
 	import { live } from '$lib/state/live.svelte';
+	import { urlAtLocalName } from '$lib/state/local-name';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { doneSteps, SETUP_STEPS, stepHref } from '$lib/state/setup';
+	import { toasts } from '$lib/state/toasts.svelte';
 
 	const REFRESH_MS = 2_000;
 
@@ -41,6 +43,27 @@
 	$effect(() => {
 		if (asked === null && users.value && isKnown) void goto(stepHref(open[0]?.id ?? 'end'), { replaceState: true });
 	});
+
+	let isLeaving = $state(false);
+
+	/** Follows a link out of the finished set-up, at the local name if this browser reaches it. */
+	async function leave(event: MouseEvent & { currentTarget: HTMLAnchorElement }): Promise<void> {
+		const { pathname } = event.currentTarget;
+		event.preventDefault();
+		if (isLeaving) return;
+		isLeaving = true;
+		let url: string | null = null;
+		try {
+			await session.learnAddress();
+			// Without a majority, the new key could only read.
+			if (live.summary?.saving.state !== 'stopped') url = await urlAtLocalName(pathname);
+		} catch (error) {
+			toasts.fail('Sign in at the local name', error);
+		}
+		isLeaving = false;
+		if (url === null) await goto(pathname);
+		else location.assign(url);
+	}
 </script>
 
 <svelte:head><title>{step?.title ?? 'Set-up'} · KeplerFS</title></svelte:head>
@@ -48,7 +71,7 @@
 <div class="page">
 	<header class="top">
 		<p class="row"><Logo /><strong>Set up KeplerFS</strong></p>
-		<a class="button bare" href="/">{step ? 'Finish later' : 'Overview'}</a>
+		<a class="button bare" href="/" onclick={step ? undefined : leave}>{step ? 'Finish later' : 'Overview'}</a>
 	</header>
 	<StepList current={step?.id} {done} />
 	<Loaded remote={users}>
@@ -76,10 +99,10 @@
 				<SummaryCard />
 				{#if open.length > 0}<p class="muted">Left for later: {open.map(({ label }) => label).join(', ')}. You find the set-up on the overview.</p>{/if}
 				{#if session.localOrigin}
-					<p class="break">Bookmark <a href={session.localOrigin}>{session.localOrigin}</a>, and sign in there. At home, it leads to any machine that is running. If a device does not find that name, use {session.programOrigin}.</p>
+					<p class="break">Bookmark <strong>{session.localOrigin}</strong>. At home, it leads to any machine that is running. If a device does not find that name, use {session.programOrigin}.</p>
 				{/if}
 				{#if !session.publicOrigin.startsWith('https:')}<p class="muted">To reach your files from outside your home, <a href={OWNER_PAGES.https}>turn on https</a>.</p>{/if}
-				<a class="button primary next" href={folderHref(session.startFolder)}>Open your files</a>
+				<a class="button primary next" href={folderHref(session.startFolder)} onclick={leave}>{isLeaving ? 'Opening…' : 'Open your files'}</a>
 			{/if}
 		{/snippet}
 	</Loaded>
