@@ -49,13 +49,15 @@ export const ALLOW = {
 	changed: /status of 412 /,
 	/** The file is damaged or has just been deleted, or the node lacks an optional program. */
 	noThumbnail: /status of (404|422) .*\/v1\/thumbnails\//,
+	/** The share target's worker: its node has just gone, or has a certificate that only the page was told to trust. */
+	noWorker: /when fetching the script/,
 	refused: /status of 409 /,
 	full: /status of 507 /,
 	unavailable: /status of 503 /
 };
 
 /** What may be met at any time: names are looked up, nothing is written over without a question, and nodes come and go. */
-const USUAL = [ALLOW.absent, ALLOW.away, ALLOW.changed, ALLOW.noThumbnail, ALLOW.unavailable];
+const USUAL = [ALLOW.absent, ALLOW.away, ALLOW.changed, ALLOW.noThumbnail, ALLOW.noWorker, ALLOW.unavailable];
 
 /** Pages that no test looks at now, of each browser. What one that has run before shows next costs a fifth of a new one's. */
 const idle = new WeakMap();

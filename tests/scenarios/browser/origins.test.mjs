@@ -4,10 +4,11 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { after, test } from 'node:test';
-import { open, signIn } from '../../harness/browser/browser.mjs';
+import { ALLOW, open, signIn } from '../../harness/browser/browser.mjs';
 import { API_TOKEN } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { inspect } from '../../harness/browser/inspect.mjs';
 import { photo } from '../../harness/browser/photos.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
 
@@ -99,4 +100,42 @@ test('neither another origin nor a stored page has the rights of a signed-in bro
 	}
 	assert.ok(!(await loads(ui, 'script', '/uploads/public/code.js')));
 	await ui.context().close();
+});
+
+test('files that another site posts to the share target are uploaded only after a click, and a sign-out clears them', async () => {
+	const { share_target: target } = await node.json('/_app/manifest.webmanifest');
+	await node.put('Holiday/earlier.txt', 'earlier');
+	const page = await open(browser, `${node.url}/files/`, { fresh: true, token: API_TOKEN, allow: [ALLOW.token] });
+	const scopes = () => page.evaluate(async () => (await navigator.serviceWorker.getRegistrations()).filter(({ active }) => active).map(({ scope }) => scope));
+	await eventually('the worker is active', async () => (await scopes()).length > 0);
+	assert.deepEqual(await scopes(), [`${node.url}/_app/inbox/`]);
+	const listed = page.getByRole('list', { name: 'Shared files' });
+	async function share(...names) {
+		await page.goto(app);
+		await page.setContent(`<form action="${node.url}${target.action}" method="${target.method}" enctype="${target.enctype}"><input type="file" multiple name="${target.params.files[0].name}"><button>Post</button></form>`);
+		await page.locator('input').setInputFiles(names.map((name) => ({ name, mimeType: 'text/plain', buffer: Buffer.from(name) })));
+		await page.getByText('Post').click();
+		await listed.getByText(names[0]).waitFor();
+	}
+
+	await share('one.txt', 'two.txt');
+	await page.getByRole('button', { name: 'Choose a folder…' }).and(page.locator(':enabled')).waitFor();
+	await inspect(page, 'shared-files');
+	await page.getByRole('button', { name: 'Choose a folder…' }).click();
+	await page.getByRole('dialog').getByRole('button', { name: 'Holiday', exact: true }).click();
+	assert.deepEqual(page.requests.filter((url) => url.includes('one.txt')), []);
+	await page.getByRole('button', { name: 'Upload to Holiday' }).click();
+	await page.getByText('2 files stored').waitFor();
+	await page.locator('[data-row="Holiday/two.txt"]').waitFor();
+	assert.equal(await (await node.fetch('/v1/files/Holiday/one.txt')).text(), 'one.txt');
+	const isEmpty = () => page.evaluate(async () => (await caches.keys()).length === 0);
+	assert.ok(await isEmpty());
+
+	await share('three.txt');
+	assert.ok(!(await isEmpty()));
+	await page.goto(`${node.url}/settings`);
+	await page.getByRole('button', { name: 'Sign out' }).click();
+	await eventually('the inbox is cleared', isEmpty);
+	assert.deepEqual(page.complaints, []);
+	await page.context().close();
 });

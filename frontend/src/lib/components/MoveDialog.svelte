@@ -1,4 +1,4 @@
-<!-- Asks for a folder to move or copy things to: one goes through the folders as on the page, or makes a new one. -->
+<!-- Asks for a folder to move, copy or upload things to: one goes through the folders as on the page, or makes a new one. -->
 <script lang="ts">
 	import { api, ApiError } from '$lib/api';
 	import { plural } from '$lib/format/format';
@@ -14,7 +14,7 @@
 
 	interface Props {
 		names: string[];
-		how: How;
+		how: How | 'upload';
 		onchoose: (to: string) => void;
 		onclose: () => void;
 	}
@@ -28,9 +28,9 @@
 	let said = $state<string | null>(null);
 	let fresh = $state('');
 	const wrong = $derived(fresh === '' ? null : refuse(at + fresh));
-	const verb = $derived(how === 'move' ? 'Move' : 'Copy');
+	const verb = $derived({ move: 'Move', copy: 'Copy', upload: 'Upload' }[how]);
 	const isWritable = $derived(session.may('add', at));
-	const isTarget = $derived(isWritable && into(names, at).length > 0);
+	const isTarget = $derived(isWritable && (how === 'upload' || into(names, at).length > 0));
 
 	$effect(() => {
 		const abort = new AbortController();
