@@ -11,6 +11,8 @@ RUN npm ci
 COPY frontend ./
 # The build checks the UI against the node's content security policy.
 COPY node/http/src/assets.rs /src/node/http/src/
+# The UI includes the guide.
+COPY docs /src/docs
 RUN npm run build
 
 FROM docker.io/library/rust:1.95-bookworm AS compile

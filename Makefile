@@ -60,8 +60,8 @@ tools: ## Install the compilers and emulators for arm64 and Windows, as root on 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds
 
 # Where nothing changed since the last time, nothing is built.
-UI_SOURCES := $(shell find frontend/src frontend/static frontend/scripts -type f 2>/dev/null) \
-  frontend/package-lock.json frontend/svelte.config.js frontend/vite.config.ts frontend/tsconfig.json
+UI_SOURCES := $(shell find frontend/src frontend/static frontend/scripts docs/guide docs/reference docs/images -type f 2>/dev/null) \
+  docs/README.md frontend/package-lock.json frontend/svelte.config.js frontend/vite.config.ts frontend/tsconfig.json
 
 frontend/build/index.html: frontend/node_modules/.package-lock.json $(UI_SOURCES)
 	cd frontend && npm run build && touch build/index.html

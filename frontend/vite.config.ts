@@ -1,6 +1,7 @@
 import { sveltekit } from '@sveltejs/kit/vite';
 import { defineConfig } from 'vitest/config';
 import { chunks } from './scripts/chunks.js';
+import { guide } from './scripts/guide.ts';
 import { OLDEST_SAFARI } from './scripts/safari.js';
 
 // The node that the development server talks to. The Host header is left as it is, so that the node
@@ -11,7 +12,7 @@ const proxy = Object.fromEntries(
 );
 
 export default defineConfig({
-	plugins: [sveltekit(), chunks],
+	plugins: [sveltekit(), chunks, guide],
 	server: { port: 5173, strictPort: true, proxy },
 	preview: { port: 5173, strictPort: true, proxy },
 	build: { target: ['es2022', `safari${OLDEST_SAFARI}`, `ios${OLDEST_SAFARI}`], assetsInlineLimit: 0 },

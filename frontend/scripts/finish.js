@@ -3,7 +3,7 @@
  *
  * The node's content security policy allows scripts from files alone, so the few lines that start the
  * app move into a file of their own, hashed like the others. Fails if a guest's or a member's first load,
- * the owner's pages or the libraries that are loaded on demand have grown beyond their budgets, or if the build
+ * the owner's pages, the guide or the libraries that are loaded on demand have grown beyond their budgets, or if the build
  * uses something that the oldest supported Safari lacks.
  */
 import { createHash } from 'node:crypto';
@@ -14,7 +14,7 @@ import { missingInScript, missingInStyles, OLDEST_SAFARI } from './safari.js';
 
 const BUILD = new URL('../build/', import.meta.url).pathname;
 /** Bytes with gzip, because browsers accept Brotli only over https. */
-const BUDGETS = { firstLoad: 200_000, ownerPages: 100_000, libraries: 100_000 };
+const BUDGETS = { firstLoad: 200_000, ownerPages: 100_000, libraries: 100_000, guide: 250_000 };
 const COMPRESSED = /\.(m?js|css|html|svg|json|txt|webmanifest)$/;
 
 // Cargo looks at this file's time to see that there is something new to embed. Before the page is
@@ -64,7 +64,7 @@ function partOf(name) {
 	return name.endsWith('.mjs') ? 'libraries' : 'firstLoad';
 }
 
-const sizes = { firstLoad: 0, ownerPages: 0, libraries: 0 };
+const sizes = { firstLoad: 0, ownerPages: 0, libraries: 0, guide: 0 };
 for (const path of walk(BUILD)) {
 	if (!COMPRESSED.test(path)) continue;
 	const bytes = readFileSync(path);
@@ -75,7 +75,7 @@ for (const path of walk(BUILD)) {
 	const gz = gzipSync(bytes, { level: 9 });
 	if (br.length < bytes.length) writeFileSync(`${path}.br`, br);
 	if (gz.length < bytes.length) writeFileSync(`${path}.gz`, gz);
-	sizes[partOf(basename(path))] += Math.min(gz.length, bytes.length);
+	sizes[path.startsWith(join(BUILD, '_app/guide/')) ? 'guide' : partOf(basename(path))] += Math.min(gz.length, bytes.length);
 }
 console.log('bytes with gzip:', sizes);
 for (const part of /** @type {(keyof typeof BUDGETS)[]} */ (Object.keys(BUDGETS))) {

@@ -11,7 +11,8 @@ use std::process::Command;
 use std::{env, fs, io};
 
 /// What building the UI reads, relative to the workspace.
-const UI_SOURCES: [&str; 10] = [
+const UI_SOURCES: [&str; 11] = [
+    "docs",
     "frontend/.npmrc",
     "frontend/package.json",
     "frontend/package-lock.json",

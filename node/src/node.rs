@@ -240,6 +240,7 @@ impl Node {
                  TLS_CERT_FILE and TLS_KEY_FILE, or an https proxy"
             );
         }
+        services.address.set_public_url(config.network.public_urls.first().map(ToString::to_string));
         setup_link::log_if_unused(&config, http_port, &services, tasks);
         let gateway = kepler_http::Config::new(&config.network, &config.security);
         Ok(Self { listener, s3_listener, gateway, services, handles, left, stop })

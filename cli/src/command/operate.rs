@@ -101,7 +101,7 @@ async fn awaiting_readmission(client: &Client, nodes: &[NodeId]) -> Vec<NodeId> 
 fn warn_of_secrets(output: &Output, node: NodeId) {
     let text = format!(
         "{node} still has the cluster's secrets: if it is switched on, it rejoins and can read all files. If it was \
-         stolen or given away, follow docs/guide/THEFT.md"
+         stolen or given away, follow docs/guide/THEFT.md (in the web UI: /settings/guide/theft)"
     );
     output.warn(&json!({ "type": "warning", "warning": "keeps_secrets", "node": node, "text": text }), &text);
 }

@@ -17,6 +17,7 @@
 	import Toasts from '$lib/components/Toasts.svelte';
 	import UploadDock from '$lib/components/UploadDock.svelte';
 	import { isIos } from '$lib/format/device';
+	import { isGuide } from '$lib/format/guide';
 	import { SUMMARY_STYLES } from '$lib/format/health';
 	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
@@ -24,6 +25,7 @@
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { refuseStrayFiles } from '$lib/state/drag';
 	import { failover } from '$lib/state/failover.svelte';
+	import { inbox } from '$lib/state/inbox';
 	import { live } from '$lib/state/live.svelte';
 	import { saving } from '$lib/state/saving.svelte';
 	import { mayOpen, OWNER_PAGES, tabsFor } from '$lib/state/screens';
@@ -44,13 +46,15 @@
 	const welcome = $derived(readWelcome(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
+	/** The guide needs no sign-in and no working cluster. */
+	const showsGuide = $derived(isGuide(page.url));
 	/**
 	 * An installed app starts at the sign-in, which is of no use to the holder of a link. On iOS it can save files only over https,
 	 * so without https the icon on the home screen should open Safari.
 	 */
 	const isInstallable = $derived(!friend && (isSecureContext || !isIos(navigator)));
 
-	const identity = $derived(friend || welcome || signInCode !== null ? undefined : session.me?.id);
+	const identity = $derived(friend || showsGuide || welcome || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
 		if (identity !== undefined && !isAllowed) void goto(start, { replaceState: true });
 	});
@@ -114,7 +118,7 @@
 
 	onMount(() => {
 		settings.apply();
-		const stops = friend ? [] : [live.start(), failover.start(), session.whenOwnerLeaves(discardWork)];
+		const stops = friend || showsGuide ? [] : [live.start(), failover.start(), inbox.start(), session.whenOwnerLeaves(discardWork)];
 		const unload = (event: BeforeUnloadEvent) => {
 			if (hasUnfinishedWork()) event.preventDefault();
 		};
@@ -137,6 +141,8 @@
 	<Connection />
 	<InterruptedWork />
 	{@render children()}
+{:else if showsGuide}
+	<main id="main" tabindex="-1">{@render children()}</main>
 {:else if welcome}
 	<main class="gate" id="main">{#key welcome.code}<Welcome {...welcome} />{/key}</main>
 {:else if signInCode !== null}

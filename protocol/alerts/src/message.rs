@@ -28,6 +28,14 @@ const ADVICE: &str = " Run `kepler doctor` for the cause and its fix.";
 
 const JOIN_ADVICE: &str = "Every machine of the cluster can read all files. If you did not expect this, follow docs/guide/THEFT.md.";
 
+// Paths in the guide that the web UI serves. A test of the web UI checks that they exist.
+const JOIN_GUIDE: &str = "/settings/guide/theft";
+const DELETION_GUIDE: &str = "/settings/guide/history#undo-a-bad-sync";
+const CONTACT_GUIDE: &str = "/settings/guide/troubleshooting#nodes-cannot-reach-each-other";
+
+/// Followed by the kind of a problem. The web UI knows the section for each kind.
+const PROBLEM_GUIDE: &str = "/settings/guide?problem=";
+
 /// A message that is due. Report its fate to the [`Watcher`](crate::Watcher) before the next check.
 #[derive(Clone, Debug)]
 pub struct Message {
@@ -35,6 +43,8 @@ pub struct Message {
     pub subject: String,
     /// The summary, which starts with its headline, and then a line for each problem.
     pub text: String,
+    /// The path of the guide's section on the most urgent news, unless all news is good.
+    pub guide: Option<String>,
     pub occasion: Occasion,
     /// What the receiver knows once it has the message.
     pub(crate) notices: Vec<Notice>,
@@ -57,6 +67,7 @@ impl Message {
         Self {
             subject: text.clone(),
             text,
+            guide: None,
             occasion: Occasion::Heartbeat,
             notices: Vec::new(),
             is_about_contact: false,
@@ -71,6 +82,7 @@ impl Message {
         Self {
             subject,
             text,
+            guide: Some(JOIN_GUIDE.to_owned()),
             occasion: Occasion::News(status),
             notices: vec![notice],
             is_about_contact: false,
@@ -86,6 +98,7 @@ impl Message {
         Self {
             subject: subject(&headline, 1, notice.by),
             text,
+            guide: Some(DELETION_GUIDE.to_owned()),
             occasion: Occasion::News(status),
             notices: vec![notice],
             is_about_contact: false,
@@ -102,6 +115,7 @@ impl Message {
         Self {
             subject: subject(&headline, 1, node),
             text,
+            guide: Some(CONTACT_GUIDE.to_owned()),
             occasion: Occasion::News(status),
             notices: Vec::new(),
             is_about_contact: true,
@@ -230,9 +244,12 @@ pub fn compose(
         Some(change) => subject(&change.topic(), changes.len(), node),
         None => subject(&summary.headline, 1, node),
     };
+    let most_urgent =
+        changes.iter().find(|change| matches!(change.section, Section::Started | Section::Reminder));
     Message {
         subject,
         text,
+        guide: most_urgent.map(|change| format!("{PROBLEM_GUIDE}{}", change.notice.problem().kind)),
         occasion: Occasion::News(status),
         notices: changes.into_iter().map(|change| change.notice).collect(),
         is_about_contact: false,

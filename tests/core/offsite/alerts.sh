@@ -16,13 +16,14 @@ eventually grep healthy heartbeat
 
 kepler scrub --pause
 eventually announced started ntfy 'scrubbing is paused on n1'
+eventually grep 'Guide: .*/settings/guide?problem=[a-z]' ntfy
 crash 3
 eventually announced started slack 'n3 is'
 eventually grep 'n3 stopped answering.*Saving works' slack
 start 3
 eventually announced resolved ntfy 'n3 '
 kepler scrub --resume
-eventually grep 'Resolved:.*KeplerFS on n[1-3]\.$' ntfy
+eventually grep 'Resolved:.*KeplerFS on n[1-3]\.' ntfy
 [ "$(announced started ntfy 'scrubbing is paused on n1' | wc -l)" = 1 ] || fail "$(cat ntfy)"
 ok 'a second problem and its end are announced, and the first only once'
 

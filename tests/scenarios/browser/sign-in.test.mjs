@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { ALLOW, leave, nextPaint, open as openPage, signIn, violations } from '../../harness/browser/browser.mjs';
 import { CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { inspect } from '../../harness/browser/inspect.mjs';
 import { film } from '../../harness/browser/media.mjs';
 import { sky } from '../../harness/browser/pictures.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
@@ -100,6 +101,23 @@ test('a film that is playing continues where it was when the node refuses its ti
 	});
 	const resumedAt = await eventually('it plays again', () => video.evaluate((v) => v.resumedAt));
 	assert.ok(resumedAt > 17, `it continued at second ${resumedAt}`);
+	assert.deepEqual(page.complaints, []);
+});
+
+test('the guide opens at the section for an alert, and is searched, without a sign-in or a call of the API', async () => {
+	const page = await openPage(browser, `${node.url}/settings/guide?problem=full`, { viewport: { width: 1280, height: 400 } });
+	const isInView = (name) => page.getByRole('heading', { name, exact: true }).evaluate((heading) => scrollY > 0 && heading.getBoundingClientRect().top >= 0 && heading.getBoundingClientRect().top < innerHeight);
+	await eventually('the section is in view', () => isInView('Free space'));
+	assert.equal(page.url(), `${node.url}/settings/guide/disks#free-space`);
+	await page.getByLabel('Search the guide').fill('stored as chunks');
+	await page.getByRole('link', { name: 'How KeplerFS works › Files are stored as chunks' }).click();
+	await page.getByRole('heading', { level: 1, name: 'How KeplerFS works' }).waitFor();
+	await eventually('the result is in view', () => isInView('Files are stored as chunks'));
+	await inspect(page, 'guide');
+	await page.getByRole('link', { name: 'KeplerFS guide' }).click();
+	await page.getByRole('link', { name: 'Use the web UI' }).click();
+	await eventually('the picture is drawn', () => page.locator('picture img').first().evaluate((img) => img.naturalWidth > 0));
+	assert.deepEqual(page.requests.filter((url) => url.includes('/v1/')), []);
 	assert.deepEqual(page.complaints, []);
 });
 

@@ -82,7 +82,8 @@ fn effects(preview: &KeyResetPreview) -> String {
             count(review.backups.len() as u64, "backup"),
         ),
         "Files, users and shared folders stay.".to_owned(),
-        "For all steps after a theft, see docs/guide/THEFT.md.".to_owned(),
+        "For all steps after a theft, see docs/guide/THEFT.md (in the web UI: /settings/guide/theft)."
+            .to_owned(),
     ];
     if preview.starts_anew {
         let text = "The cluster key was overwritten, so backups, alerts and dynamic DNS must be set up again. If you have the \

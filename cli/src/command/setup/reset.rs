@@ -187,7 +187,8 @@ fn describe(report: &Report) -> String {
     }
     lines.push(
         "Removed files can be recovered from a disk, and other users here may have saved logins. If this machine or its\n\
-         disks go to someone else, rotate the cluster key and the API token, and reset the keys: see docs/guide/THEFT.md."
+         disks go to someone else, rotate the cluster key and the API token, and reset the keys: see docs/guide/THEFT.md\n\
+         (in the web UI: /settings/guide/theft)."
             .to_owned(),
     );
     lines.join("\n")

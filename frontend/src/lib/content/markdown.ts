@@ -15,46 +15,62 @@ export interface MarkdownElement {
 	children: MarkdownNode[];
 }
 
+/** The elements for links and images. A link without an element shows only its content. */
+export interface MarkdownTargets {
+	link(href: string): MarkdownElement | null;
+	image(src: string, alt: string): MarkdownElement;
+}
+
+const STORED_FILE_TARGETS: MarkdownTargets = {
+	link: externalLink,
+	image: (src, alt) => element('span', { 'data-image': '', title: src }, [alt ? `Image: ${alt}` : 'Image'])
+};
+
 const PLAIN_TAGS = new Set(['p', 'blockquote', 'ul', 'ol', 'li', 'em', 'strong', 's', 'table', 'thead', 'tbody', 'tr', 'th', 'td']);
 /** Thousands of nested emphases would overflow the stack of the renderer. */
 const MAX_DEPTH = 40;
 
 /** Parses `source` with the markdown-it library, which the caller has loaded. */
 export function parseMarkdown(library: typeof markdownIt, source: string): MarkdownNode[] {
+	return treeOf(library({ html: false, linkify: true }).parse(source, {}), STORED_FILE_TARGETS);
+}
+
+/** Only the guide, which is part of the build, has other `targets` than a stored file. */
+export function treeOf(tokens: Token[], targets: MarkdownTargets): MarkdownNode[] {
 	const root = element('div');
-	append(root, library({ html: false, linkify: true }).parse(source, {}), 0);
+	append(root, tokens, 0, targets);
 	return root.children;
 }
 
 /** Appends a flat list of opening, closing and leaf tokens to `root`, which is at `depth`. */
-function append(root: MarkdownElement, tokens: Token[], depth: number): void {
+function append(root: MarkdownElement, tokens: Token[], depth: number, targets: MarkdownTargets): void {
 	const open = [root];
 	for (const token of tokens) {
 		const parent = open.at(-1) ?? root;
 		if (token.nesting === -1) open.pop();
 		else if (token.nesting === 1) {
-			const child = token.hidden || depth + open.length > MAX_DEPTH ? null : container(token);
+			const child = token.hidden || depth + open.length > MAX_DEPTH ? null : container(token, targets);
 			if (child) parent.children.push(child);
 			open.push(child ?? parent);
 		} else if (token.type === 'inline') {
 			if (parent.tag === 'li') markTask(parent, token);
-			append(parent, token.children ?? [], depth + open.length);
-		} else parent.children.push(leaf(token));
+			append(parent, token.children ?? [], depth + open.length, targets);
+		} else parent.children.push(leaf(token, targets));
 	}
 }
 
 /** The element for an opening token; null if only its content is shown. */
-function container(token: Token): MarkdownElement | null {
+function container(token: Token, targets: MarkdownTargets): MarkdownElement | null {
 	// The page has its own h1.
 	if (token.type === 'heading_open') return element(`h${Math.min(6, Number(token.tag.slice(1)) + 1)}`);
-	if (token.type === 'link_open') return link(attribute(token, 'href'));
+	if (token.type === 'link_open') return targets.link(attribute(token, 'href'));
 	if (!PLAIN_TAGS.has(token.tag)) return null;
 	const start = attribute(token, 'start');
 	const [, alignment] = /^text-align:(center|right)$/.exec(attribute(token, 'style')) ?? [];
 	return element(token.tag, { ...(start ? { start } : {}), ...(alignment ? { 'data-align': alignment } : {}) });
 }
 
-function leaf(token: Token): MarkdownNode {
+function leaf(token: Token, targets: MarkdownTargets): MarkdownNode {
 	switch (token.type) {
 		case 'softbreak':
 			return '\n';
@@ -68,13 +84,13 @@ function leaf(token: Token): MarkdownNode {
 		case 'fence':
 			return element('pre', {}, [token.content]);
 		case 'image':
-			return element('span', { 'data-image': '', title: attribute(token, 'src') }, [token.content ? `Image: ${token.content}` : 'Image']);
+			return targets.image(attribute(token, 'src'), token.content);
 		default:
 			return token.content;
 	}
 }
 
-function link(href: string): MarkdownElement | null {
+export function externalLink(href: string): MarkdownElement | null {
 	return /^(https?:\/\/|mailto:)/i.test(href) ? element('a', { href, target: '_blank', rel: 'noopener noreferrer' }) : null;
 }
 
@@ -88,4 +104,4 @@ function markTask(item: MarkdownElement, { children }: Token): void {
 
 const attribute = (token: Token, name: string): string => String(token.attrGet(name) ?? '');
 
-const element = (tag: string, attributes: Record<string, string> = {}, children: MarkdownNode[] = []): MarkdownElement => ({ tag, attributes, children });
+export const element = (tag: string, attributes: Record<string, string> = {}, children: MarkdownNode[] = []): MarkdownElement => ({ tag, attributes, children });

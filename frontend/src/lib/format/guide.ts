@@ -7,3 +7,30 @@ export const GUIDE_HREF = '/settings/guide';
 export function guideHref(page: string, section?: string): string {
 	return `${GUIDE_HREF}/${page.toLowerCase()}${section ? `#${section}` : ''}`;
 }
+
+export const isGuide = ({ pathname }: URL): boolean => pathname === GUIDE_HREF || pathname.startsWith(`${GUIDE_HREF}/`);
+
+/** A heading's anchor, as GitHub makes it. */
+export const anchorOf = (heading: string): string => heading.toLowerCase().replace(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-');
+
+export interface GuidePlace {
+	page: string;
+	section?: string;
+}
+
+/** A node names a page by its file, with the heading of a section in quotes before or after it. */
+const MENTION = /(?:"([^"]+)" in )?docs\/guide\/([A-Z\d-]+)\.md(?:, "([^"]+)")?/g;
+
+/** Splits a node's text at the pages of the guide that it names. */
+export function splitAtGuide(text: string): (string | (GuidePlace & { text: string }))[] {
+	const parts = [];
+	let end = 0;
+	for (const match of text.matchAll(MENTION)) {
+		const [whole, before, page = '', after] = match;
+		const heading = before ?? after;
+		const link = heading ? { page, section: anchorOf(heading), text: `“${heading}” in the guide` } : { page, text: 'the guide' };
+		parts.push(text.slice(end, match.index), link);
+		end = match.index + whole.length;
+	}
+	return [...parts, text.slice(end)];
+}

@@ -25,11 +25,18 @@ pub struct ClusterAddress {
     https: ServedCertificate,
     gateways: Mutex<Option<HomeGateways>>,
     moved_from: Mutex<Option<Ipv4Addr>>,
+    public_url: Mutex<Option<String>>,
 }
 
 impl ClusterAddress {
     pub(super) fn new(handles: Handles, https: ServedCertificate) -> Self {
-        Self { handles, https, gateways: Mutex::default(), moved_from: Mutex::default() }
+        Self {
+            handles,
+            https,
+            gateways: Mutex::default(),
+            moved_from: Mutex::default(),
+            public_url: Mutex::default(),
+        }
     }
 
     /// `None` if the local name is not to be offered.
@@ -40,6 +47,20 @@ impl ClusterAddress {
     /// Sets [`AddressInfo::moved_from`].
     pub fn set_moved_from(&self, address: Option<Ipv4Addr>) {
         *self.moved_from.lock() = address;
+    }
+
+    /// Sets the first address of `PUBLIC_URL`.
+    pub fn set_public_url(&self, url: Option<String>) {
+        *self.public_url.lock() = url;
+    }
+
+    /// The line of an alert that leads to `path` in the guide.
+    pub(super) fn guide_line(&self, path: &str) -> String {
+        let automatic = self.https.certificate().and(self.https.url()).map(|url| url.to_string());
+        match automatic.or_else(|| self.public_url.lock().clone()).or_else(|| self.info().local_url) {
+            Some(origin) => format!("Guide: {origin}{path}"),
+            None => format!("Guide: {path} in the web UI"),
+        }
     }
 
     /// `None` until this node is admitted.

@@ -1,9 +1,11 @@
 <!-- The summary's remedies, each with a button if the UI can do it. -->
 <script lang="ts">
 	import { goto } from '$app/navigation';
+	import { placeOfRemedy } from '$lib/format/guide-places';
 	import { live } from '$lib/state/live.svelte';
 	import { buttonFor, type RemedyButton } from '$lib/state/remedies';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import GuideLink from '../GuideLink.svelte';
 
 	let busy = $state(false);
 
@@ -26,7 +28,7 @@
 			{#each live.summary.remedies as remedy (`${remedy.action} ${remedy.subject}`)}
 				{@const button = buttonFor(remedy)}
 				<li class="row wrap">
-					<p class="description">{remedy.text}</p>
+					<p class="description"><span>{remedy.text}</span> <GuideLink {...placeOfRemedy(remedy.action)} /></p>
 					{#if button?.run}<button class="button" disabled={busy} onclick={() => apply(button)}>{button.label}</button>
 					{:else if button}<a class="button" href={button.href}>{button.label}</a>
 					{:else if remedy.command}<code class="break">{remedy.command}</code>{/if}

@@ -200,7 +200,10 @@ impl WatchedAlert {
             Occasion::News(status) => webhook::Occasion::News(status),
         };
         let url = self.url.clone();
-        let text = with_address(&message.text, &alerts.address.info());
+        let mut text = with_address(&message.text, &alerts.address.info());
+        if let Some(path) = &message.guide {
+            text = format!("{text}\n{}", alerts.address.guide_line(path));
+        }
         let task = tokio::spawn(async move {
             deliver(&url, &message.subject, webhook::Message { text: &text, occasion }).await?;
             Ok(message)

@@ -1,0 +1,60 @@
+import { readFileSync, readdirSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { guideHref, splitAtGuide } from '$lib/format/guide';
+import { placeOfProblem, PROBLEMS, REMEDIES } from '$lib/format/guide-places';
+import { brokenLinks, buildGuide } from '../../../scripts/guide';
+import { excerpt, search, sectionsOf } from './guide';
+
+const ROOT = new URL('../../../../', import.meta.url);
+const { guide } = buildGuide();
+const sections = guide.pages.flatMap(sectionsOf);
+
+/** The product's sources below these folders, with each string on one line. */
+function sources(folders: string[], pattern: RegExp): string {
+	const paths = folders.flatMap((folder) => readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`));
+	const texts = paths.filter((path) => pattern.test(path) && !/test/.test(path)).map((path) => readFileSync(new URL(path, ROOT), 'utf8'));
+	return texts.join('\n').replace(/\\\n\s*/g, '').replaceAll('\\"', '"');
+}
+
+const rust = sources(['cli', 'node', 'protocol'], /\.rs$/);
+const ui = sources(['frontend/src'], /\.(svelte|ts)$/);
+
+test('every link of a screen leads to a section', () => {
+	const tags = [...ui.matchAll(/<GuideLink [^>]*>/g)].map(([tag]) => [/ page="([^"]+)"/.exec(tag)?.[1], / section="([^"]+)"/.exec(tag)?.[1]]);
+	const calls = [...ui.matchAll(/guideHref\('([^']+)'(?:, '([^']+)')?/g)].map(([, page, section]) => [page, section]);
+	const objects = [...ui.matchAll(/\bpage: '([A-Z][A-Z\d-]+)'(?:, section: '([^']+)')?/g)].map(([, page, section]) => [page, section]);
+	const hrefs = [...tags, ...calls, ...objects].flatMap(([page, section]) => (page ? guideHref(page, section) : []));
+	expect(hrefs).not.toEqual([]);
+	expect(brokenLinks(guide, hrefs)).toEqual([]);
+});
+
+test('every problem and remedy leads to a section, and is one that a node reports', () => {
+	const topics = [...PROBLEMS, ...REMEDIES];
+	expect(brokenLinks(guide, topics.map(([page, section]) => guideHref(page, section)))).toEqual([]);
+	expect(topics.flatMap(([, , kinds]) => kinds.split(' ')).filter((kind) => !rust.includes(`"${kind}"`))).toEqual([]);
+	expect(placeOfProblem('of-a-later-release').page).toBe('TROUBLESHOOTING');
+});
+
+test('every message and alert that names the guide leads to a section', () => {
+	const mentions = splitAtGuide(rust).flatMap((part) => (typeof part === 'string' ? [] : guideHref(part.page, part.section)));
+	const paths = rust.match(/\/settings\/guide\/[\w#-]+/g) ?? [];
+	expect(mentions).toContain('/settings/guide/recovery#a-lost-or-damaged-database');
+	expect(mentions).toContain('/settings/guide/recovery#machines-were-restored');
+	expect(brokenLinks(guide, [...mentions, ...paths])).toEqual([]);
+});
+
+test('a missing page or section is found', () => {
+	const broken = [guideHref('NONE'), guideHref('THEFT', 'none')];
+	expect(brokenLinks(guide, [guideHref('THEFT'), ...broken])).toEqual(broken);
+});
+
+test('the pages have no comments or other HTML left as text', () => {
+	expect(sections.filter(({ text }) => /<!--|<picture|<img|<details/.test(text)).map(({ href }) => href)).toEqual([]);
+});
+
+test('a search needs every word, and prefers headings', () => {
+	expect(search(sections, 'DEAD disk replace')[0]?.href).toBe('/settings/guide/disks#replace-a-dead-disk');
+	expect(search(sections, 'disk xylophone')).toEqual([]);
+	expect(search(sections, 'e')).toHaveLength(30);
+	expect(excerpt('a b c d e f g h Käse', 'kase')).toBe('… c d e f g h Käse');
+});
