@@ -49,11 +49,13 @@ pub struct BackupFolderEntry {
     pub name: Name,
     /// Bytes; 0 for a folder.
     pub size: u64,
+    /// When the file was modified, RFC 3339. Null for a folder.
+    pub modified: Option<String>,
 }
 
 impl BackupFolderEntry {
     /// An entry of `size` bytes.
     pub const fn new(name: Name, size: u64) -> Self {
-        Self { name, size }
+        Self { name, size, modified: None }
     }
 }

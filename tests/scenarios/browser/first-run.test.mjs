@@ -110,7 +110,7 @@ async function restoreFolder(page) {
 	await confirm(page, 'Choose trip.txt');
 	assert.equal(await page.getByLabel('Path', { exact: true }).inputValue(), 'Photos/trip.txt');
 	await press(page, 'Browse…');
-	await page.getByRole('button', { name: 'Choose trip.txt' }).waitFor();
+	await page.getByRole('listitem').filter({ hasText: 'trip.txt' }).getByText(/^10 B, .*20\d\d$/).waitFor();
 	await inspect(page, 'backup-browse');
 	await confirm(page, 'Choose this folder');
 	await press(page, 'Preview the restore');

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kepler_api::{BackupFolder, BackupFolderEntry};
+use kepler_types::file_meta::FileMeta;
 use kepler_types::name::Name;
 use kepler_types::typed::likely_meant;
 
@@ -82,8 +83,12 @@ fn entry_in(folder: &str, file: &File) -> Option<BackupFolderEntry> {
     }
     let segment = file.name.as_str().strip_prefix(folder)?.split_inclusive('/').next()?;
     let name: Name = format!("{folder}{segment}").parse().ok()?;
-    let size = if name.is_folder() { 0 } else { file.size };
-    Some(BackupFolderEntry::new(name, size))
+    if name.is_folder() {
+        return Some(BackupFolderEntry::new(name, 0));
+    }
+    let mut entry = BackupFolderEntry::new(name, file.size);
+    entry.modified = FileMeta::of(&file.attributes).mtime.map(|time| time.to_string());
+    Some(entry)
 }
 
 fn closest<'a>(typed: &str, entries: &'a [BackupFolderEntry]) -> Option<&'a str> {

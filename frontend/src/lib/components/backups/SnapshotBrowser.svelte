@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type BackupFolder, type BackupSource } from '$lib/api';
-	import { bytes } from '$lib/format/format';
+	import { bytes, day } from '$lib/format/format';
 	import { crumbs, isFolder, shortName, visible } from '$lib/format/names';
 	import { isSystemFile } from '$lib/format/system-files';
 	import { Remote } from '$lib/state/remote.svelte';
@@ -56,7 +56,7 @@
 	<nav aria-label="Parent folders" tabindex="-1" bind:this={parents}>
 		<ol class="row wrap break">
 			{#each [{ label: 'Snapshot', prefix: '' }, ...crumbs(folder)] as { label, prefix } (prefix)}
-				<li><button class="link" aria-current={prefix === folder ? 'location' : undefined} onclick={() => open(prefix)}>{visible(label)}</button></li>
+				<li><button class="link" translate={prefix ? 'no' : undefined} aria-current={prefix === folder ? 'location' : undefined} onclick={() => open(prefix)}>{visible(label)}</button></li>
 			{/each}
 		</ol>
 	</nav>
@@ -69,13 +69,13 @@
 					<p class="empty">This snapshot has nothing here.</p>
 				{/if}
 				<ul bind:this={list}>
-					{#each page.entries.filter(({ name }) => settings.shows(name, folder)) as { name, size } (name)}
+					{#each page.entries.filter(({ name }) => settings.shows(name, folder)) as { name, size, modified } (name)}
 						{@const label = shortName(name)}
 						<li class="row">
 							<button class="button bare" title={label} aria-label="{isFolder(name) ? 'Open' : 'Choose'} {label}" onclick={() => (isFolder(name) ? open(name) : onchoose(name))}>
 								<FileIcon {name} /><FileName {label} />
 							</button>
-							{#if !isFolder(name)}<span class="hint number">{bytes(size, settings.units)}</span>{/if}
+							{#if !isFolder(name)}<span class="hint number">{bytes(size, settings.units)}{modified ? `, ${day(Date.parse(modified))}` : ''}</span>{/if}
 						</li>
 					{/each}
 				</ul>
