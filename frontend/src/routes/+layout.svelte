@@ -7,9 +7,11 @@
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
 	import FolderNav from '$lib/components/FolderNav.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import InterruptedWork from '$lib/components/InterruptedWork.svelte';
 	import Logo from '$lib/components/Logo.svelte';
+	import ManageNav from '$lib/components/ManageNav.svelte';
 	import SaveDialog from '$lib/components/SaveDialog.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
 	import SignInLink from '$lib/components/signin/SignInLink.svelte';
@@ -42,6 +44,8 @@
 	const barred = $derived(live.link === 'barred');
 	const start = $derived(folderHref(session.startFolder));
 	const isAllowed = $derived(mayOpen(session, page.url));
+	/** A phone has no room for the badge with the cluster's state. */
+	const trouble = $derived(live.summary?.tone === 'warn' || live.summary?.tone === 'bad' ? SUMMARY_STYLES[live.summary.tone] : null);
 	const signInCode = $derived(readSignInCode(page.url.hash));
 	const welcome = $derived(readWelcome(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */
@@ -154,12 +158,13 @@
 	<main id="main" tabindex="-1">{#if isAllowed}{@render children()}{/if}</main>
 {:else}
 	<div class="shell">
-		<nav aria-label="Screens" class:member={session.isMember}>
-			<a class="brand" href={session.operates ? '/' : start} aria-label="KeplerFS, home"><Logo /><span>KeplerFS</span></a>
+		<nav aria-label="Screens" class:personal={session.user !== null}>
+			<a class="brand" href={start} aria-label="KeplerFS, home"><Logo /><span>KeplerFS</span></a>
 			<ul>
 				{#each tabsFor(session, page.url) as tab (tab.label)}
 					<li class:wide-only={tab.wideOnly}>
 						<a href={tab.href} aria-current={tab.isCurrent ? 'page' : undefined}><Icon name={tab.icon} size={20} /><span>{tab.label}</span></a>
+						{#if tab.href === '/' && trouble}<span class="dot narrow-only tone-{trouble.tone}" role="img" aria-label={trouble.word}></span>{/if}
 					</li>
 				{/each}
 			</ul>
@@ -179,11 +184,13 @@
 				{/if}
 				{#if live.me && !session.isMember}<span class="hint via cut">via {live.me}</span>{/if}
 				{#if session.me?.id === 'anyone'}<button class="button small" onclick={() => (session.needed = true)}>Sign in</button>{/if}
+				<span class="hint wide-only"><GuideLink page="WEB" text="Guide" /></span>
 			</div>
 		</nav>
 		<div class="screen">
 			<Connection />
 			<InterruptedWork />
+			<ManageNav />
 			<main id="main" tabindex="-1">{#if isAllowed}{@render children()}{/if}</main>
 		</div>
 	</div>
@@ -244,6 +251,19 @@
 		background: var(--accent-soft);
 		color: var(--accent);
 	}
+	li {
+		position: relative;
+	}
+	.dot {
+		position: absolute;
+		top: 7px;
+		left: calc(50% + 9px);
+		width: 9px;
+		height: 9px;
+		border-radius: 50%;
+		background: var(--tone-fill);
+		pointer-events: none;
+	}
 	.foot {
 		display: grid;
 		justify-items: start;
@@ -296,11 +316,12 @@
 			margin: 0 0 0 auto;
 			padding: 0;
 		}
-		.member {
+		.personal {
 			padding: 0;
 			border: 0;
 		}
-		.member .brand,
+		.personal .brand,
+		.personal .foot,
 		.via {
 			display: none;
 		}

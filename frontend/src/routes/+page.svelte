@@ -1,4 +1,5 @@
 <script lang="ts">
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Remedies from '$lib/components/health/Remedies.svelte';
 	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
 	import MassDeletions from '$lib/components/history/MassDeletions.svelte';
@@ -14,6 +15,7 @@
 <div class="page">
 	<header class="top">
 		<h1>Overview</h1>
+		<GuideLink page="WEB" section="see-what-is-wrong" text="Help" />
 		<p class="row">
 			<a class="button" href="/cluster/health"><Icon name="activity" />Details</a>
 			{#if session.operates}<a class="button" href="/people?add"><Icon name="person" />Add a person</a>{/if}

@@ -2,7 +2,23 @@
 
 const button = (scope, name) => scope.getByRole('button', { name, exact: true });
 
-export const openTab = (page, name) => page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name, exact: true }).click();
+const MANAGE_TABS = ['Overview', 'People', 'Cluster', 'Activity', 'Access', 'Settings'];
+
+const tab = (page, navigation, name) => page.getByRole('navigation', { name: navigation }).getByRole('link', { name, exact: true });
+
+/** Opens a screen. The way to one of an operator's screens leads through Manage, and so takes two history entries. */
+export async function openTab(page, name) {
+	if (!MANAGE_TABS.includes(name)) return tab(page, 'Screens', name).click();
+	await tab(page, 'Screens', 'Manage').click();
+	await page.getByRole('heading', { level: 1, name: 'Overview' }).waitFor();
+	if (name !== 'Overview') await tab(page, 'Manage', name).click();
+}
+
+/** Chooses an item of a folder's menu New. */
+export async function chooseNew(page, name) {
+	await button(page, 'New').click();
+	await page.getByRole('menuitem', { name }).click();
+}
 
 /** Adds a user on an operator's page, and returns the welcome link. `fill` may set further fields of the dialog. */
 export async function addPerson(page, name, fill = async () => {}) {

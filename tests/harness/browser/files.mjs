@@ -1,5 +1,6 @@
 /** How tests of files look at a folder on the page and at what a node has stored. */
 import { createHash } from 'node:crypto';
+import { openTab } from './family.mjs';
 
 export const sha = (bytes) => createHash('sha256').update(bytes).digest('hex');
 export const row = (page, name) => page.locator(`[data-row="${name}"]`);
@@ -21,8 +22,9 @@ export const showDetails = (page) => page.getByText('Technical details').click()
 
 /** Chooses the durability of this browser's writes in the settings, and returns to the folder. */
 export async function chooseDurability(page, durability) {
-	await page.getByRole('link', { name: 'Settings' }).click();
+	const folder = page.url();
+	await openTab(page, 'Settings');
 	await page.locator(`input[name=durability][value=${durability}]`).check();
-	await page.goBack();
-	await page.getByText(`Durability: ${durability}`).waitFor();
+	await page.goto(folder);
+	await page.getByText(/^Uploads: /).waitFor();
 }

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { ALLOW, elementsAdded, open as openPage, signIn, violations } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { row } from '../../harness/browser/files.mjs';
 import { pictures } from '../../harness/browser/pictures.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
@@ -66,7 +67,7 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 	assert.equal(await page.locator('[data-row]').count(), 1);
 	const screens = page.getByRole('navigation', { name: 'Screens' });
 	await screens.getByText('via node-a').waitFor();
-	for (const name of ['Upload files', 'New folder', 'Share…']) assert.equal(await page.getByRole('button', { name }).count(), 0, name);
+	for (const name of ['Upload files', 'New', 'Share…']) assert.equal(await page.getByRole('button', { name }).count(), 0, name);
 	await row(page, 'photos/').getByRole('button', { name: /^Actions/ }).click();
 	assert.deepEqual(await page.getByRole('menuitem').allTextContents().then((all) => all.map((text) => text.trim())), ['Open', 'Download']);
 	await page.keyboard.press('Escape');
@@ -76,7 +77,7 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 		await screens.getByText('via node-a').waitFor();
 	}
 	await page.getByText('Read photos/').waitFor();
-	assert.equal(await page.getByRole('button', { name: 'Repair now' }).count(), 0);
+	assert.equal(await page.getByRole('link', { name: 'Manage' }).count(), 0);
 
 	// Once it is revoked the page says so, and asks for another.
 	await node.fetch(`/v1/keys/${id}`, { method: 'DELETE' });
@@ -151,7 +152,7 @@ test('thousands of links are listed without a halt', async () => {
 		return route.fulfill({ json: { keys, ...(from + 1000 < all.length ? { next: keys.at(-1).id } : {}) } });
 	});
 	const added = await elementsAdded(page, async () => {
-		await page.getByRole('link', { name: 'Access' }).click();
+		await openTab(page, 'Access');
 		await page.getByText('5,000 entries').waitFor();
 	});
 	assert.ok(added < all.length, `${added} elements were made`);

@@ -38,29 +38,29 @@ test('whoever opens the page later sees what was measured and what happened, of 
 	// It cannot measure anything itself: what it draws was there before it.
 	await page.route('**/metrics', (route) => route.abort());
 	await page.goto(`${a.url}/activity`);
-	await log(page).getByText('Stored past/a.bin through node-a').waitFor();
-	await log(page).getByText('Stored past/b.bin through node-b').waitFor();
-	await eventually('the graphs begin before the page', async () => (await points(page, 'Throughput')) >= 2);
+	await log(page).getByText('Saved past/a.bin').waitFor();
+	await log(page).getByText('Saved past/b.bin').waitFor();
+	await eventually('the graphs begin before the page', async () => (await points(page, 'Traffic')) >= 2);
 	// A mebibyte in samples of at least ten seconds.
-	const label = await page.getByRole('img', { name: /^Throughput/ }).getAttribute('aria-label');
+	const label = await page.getByRole('img', { name: /^Traffic/ }).getAttribute('aria-label');
 	const most = Number(/at most ([\d.]+) KiB\/s/.exec(label)?.[1]);
 	assert.ok(most > 0 && most < 110, label);
 	// What all have seen is told once; what the dead one saw is missing, and that is said.
 	assert.equal(await log(page).getByText('node-c is down').count(), 1);
 	await page.getByText('What node-c saw is missing: it does not answer.').waitFor();
-	await log(page).getByText('Stored past/c.bin through node-c').waitFor();
+	await log(page).getByText('Saved past/c.bin').waitFor();
 	assert.deepEqual(await violations(page), []);
 
 	await page.unrouteAll({ behavior: 'wait' });
 	// A reload forgets nothing and doubles nothing, and what others do comes without one.
 	await page.reload();
-	await log(page).getByText('Stored past/b.bin through node-b').waitFor();
+	await log(page).getByText('Saved past/b.bin').waitFor();
 	await b.put('past/later.bin', randomBytes(1000));
-	await log(page).getByText('Stored past/later.bin through node-b').waitFor();
+	await log(page).getByText('Saved past/later.bin').waitFor();
 	await a.put('past/own.bin', randomBytes(1000));
-	await log(page).getByText('Stored past/own.bin').waitFor();
+	await log(page).getByText('Saved past/own.bin').waitFor();
 	await toldAgain(page);
-	for (const text of ['Stored past/a.bin through node-a', 'Stored past/own.bin through node-a', 'Stored past/later.bin through node-b', 'node-c is down']) {
+	for (const text of ['Saved past/a.bin', 'Saved past/own.bin', 'Saved past/later.bin', 'node-c is down']) {
 		assert.equal(await log(page).getByText(text, { exact: true }).count(), 1, text);
 	}
 	await close(page);
@@ -73,18 +73,18 @@ test('the log is filtered by topic and by words, held, and cleared', async () =>
 	const page = await open(browser, `${a.url}/activity`);
 	await log(page).getByText('node-c is down').waitFor();
 	await a.put('filter/one.txt', '1');
-	await log(page).getByText('Stored filter/one.txt').waitFor();
+	await log(page).getByText('Saved filter/one.txt').waitFor();
 	const all = await topics(page);
 	assert.ok(all.includes('membership') && all.includes('writes'), String(all));
 	const chip = (name) => page.getByRole('group', { name: 'What to show' }).getByRole('button', { name });
 
-	await chip('Membership').click();
-	assert.equal(await chip('Membership').getAttribute('aria-pressed'), 'false');
+	await chip('Machines').click();
+	assert.equal(await chip('Machines').getAttribute('aria-pressed'), 'false');
 	assert.deepEqual(await topics(page), all.filter((t) => t !== 'membership'));
-	await chip('Membership').click();
-	await chip('Writes').click();
+	await chip('Machines').click();
+	await chip('Files').click();
 	assert.equal((await topics(page)).includes('writes'), false);
-	await chip('Writes').click();
+	await chip('Files').click();
 	assert.deepEqual(await topics(page), all);
 
 	const search = page.getByLabel('Search the log');
@@ -98,13 +98,13 @@ test('the log is filtered by topic and by words, held, and cleared', async () =>
 	await page.getByRole('button', { name: 'Hold' }).click();
 	await a.put('filter/two.txt', '2');
 	await page.getByRole('button', { name: /^Go on \([1-9]\d* new\)$/ }).waitFor();
-	assert.equal(await log(page).getByText('Stored filter/two.txt').count(), 0);
+	assert.equal(await log(page).getByText('Saved filter/two.txt').count(), 0);
 	await page.getByRole('button', { name: /^Go on/ }).click();
-	await log(page).getByText('Stored filter/two.txt').waitFor();
+	await log(page).getByText('Saved filter/two.txt').waitFor();
 	await page.getByRole('button', { name: 'Clear' }).click();
 	await page.getByText('Nothing to show').waitFor();
 	await toldAgain(page);
-	assert.equal(await log(page).getByText('Stored filter/two.txt').count(), 0, 'what was cleared stays away');
+	assert.equal(await log(page).getByText('Saved filter/two.txt').count(), 0, 'what was cleared stays away');
 	assert.ok(c.child);
 	await close(page);
 });

@@ -94,14 +94,14 @@ test('a cluster that lost a node heals to zero in sight', async () => {
 		const { under_replicated, moving } = await a.json('/v1/health');
 		return under_replicated + moving === 0;
 	});
-	await page.getByRole('img', { name: /Under-replicated chunks: lacking 0 now/ }).waitFor();
+	await page.getByRole('img', { name: /Pieces short of a copy: lacking 0 now/ }).waitFor();
 	await a.repair('pause');
 	await d.kill();
 	await page.getByTestId('log').getByText('node-d is down').waitFor();
-	await page.getByRole('img', { name: /Under-replicated chunks: lacking [1-9]/ }).waitFor();
+	await page.getByRole('img', { name: /Pieces short of a copy: lacking [1-9]/ }).waitFor();
 	await a.repair('resume');
-	await page.getByRole('img', { name: /Under-replicated chunks: lacking 0 now, moving 0 now/ }).waitFor();
-	await page.getByTestId('log').getByText(/^Brought [1-9]/).first().waitFor();
+	await page.getByRole('img', { name: /Pieces short of a copy: lacking 0 now, moving 0 now/ }).waitFor();
+	await page.getByTestId('log').getByText(/^Copied [1-9]/).first().waitFor();
 	// Also where a share was still being handed over when the node died, and nothing lacked for a moment.
 	await eventually('every chunk has three copies again', async () => {
 		for (let i = 0; i < 12; i += 1) {

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { showDetails } from '../../harness/browser/files.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -27,10 +28,10 @@ test('a coded cluster shows its scheme and margin, and a file its shards', async
 	assert.deepEqual(await violations(page, { coveredBy: 'cluster' }), []);
 
 	await eventually('the margin is known', async () => (await node.json('/v1/health')).margin === 1);
-	await page.getByRole('link', { name: 'Overview', exact: true }).click();
+	await openTab(page, 'Overview');
 	await page.getByRole('link', { name: 'Details' }).click();
 	await page.getByText('Erasure coding 2+1. Margin: 1 disk may be lost.').waitFor();
-	await page.getByRole('link', { name: 'Cluster', exact: true }).first().click();
+	await openTab(page, 'Cluster');
 	await page.getByText('2+1: 2 data and 1 parity shards of each large chunk').waitFor();
 	await close(page);
 });

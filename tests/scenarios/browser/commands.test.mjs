@@ -71,10 +71,12 @@ test("the owner's snippets work with a key from the Access page", async () => {
 	await press(page, 'Create key');
 	const [id, secret] = (await textUnder(page, 'Key for the web UI')).split('.');
 	const home = newHome();
+	await page.getByText('For programs and S3 apps').click();
 	await shell(home, `${await textUnder(page, 'kepler')}\nkepler ls`);
 
 	await page.goto(`${node.url}/connect`);
 	await page.getByText('kepler:Maria/').waitFor();
+	await page.getByText('For programs and scripts').click();
 	const values = { ID: id, SECRET: secret, TOKEN: `${id}.${secret}` };
 	const snippet = async (title) => (await textUnder(page, title)).replace(/\b(ID|SECRET|TOKEN)\b/g, (word) => values[word]);
 	await page.getByText('Ready to paste').evaluate((intro) => intro.scrollIntoView({ block: 'center' }));

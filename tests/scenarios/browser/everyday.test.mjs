@@ -6,6 +6,7 @@ import { ALLOW, open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
 import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { film, wav } from '../../harness/browser/media.mjs';
@@ -318,7 +319,7 @@ test('an edit keeps the byte order mark and line ends, and a conflict loses neit
 
 	// The draft survives a visit to another page.
 	await mine.fill('milk\nmine\n');
-	await page.getByRole('link', { name: 'Settings' }).click();
+	await openTab(page, 'Settings');
 	await node.put(name, 'theirs\n', 'text/plain');
 	await page.getByRole('button', { name: 'Keep editing' }).click();
 	await page.getByRole('button', { name: 'Save', exact: true }).click();

@@ -55,6 +55,7 @@ test('a person is added, uploads and shares a photo, and is removed', async () =
 	const operator = await phone(node.url);
 	await signIn(operator, API_TOKEN);
 	const welcome = await addPerson(operator, 'Zoë', async (dialog) => {
+		await dialog.getByText('More options').click();
 		await dialog.getByLabel('Quota').fill('2');
 		await press(dialog, 'Add a folder');
 		await dialog.getByLabel('In the folder').fill('Family');
@@ -68,7 +69,7 @@ test('a person is added, uploads and shares a photo, and is removed', async () =
 	assert.deepEqual(await texts(page.getByRole('navigation', { name: 'Screens' }).getByRole('listitem')), ['Files', 'Recent', 'Links', 'Trash', 'Account']);
 	await uploadPhoto(page, 'beach.jpg', await photo(page, { seed: 1 }));
 	await inspect(page, 'member-home');
-	const link = await shareFolder(page, (dialog) => dialog.getByText('This address works only').waitFor());
+	const link = await shareFolder(page, (dialog) => dialog.getByText(/^Works .* only/).waitFor());
 	const relative = await phone(link);
 	await row(relative, 'Zoë/beach.jpg').waitFor();
 
@@ -87,6 +88,17 @@ test('a person is added, uploads and shares a photo, and is removed', async () =
 	await row(page, 'Family/hills.jpg').getByText('by you').waitFor();
 	await operator.goto(`${node.url}/files/?trash`);
 	await row(operator, 'Family/hills.jpg').getByText('by Zoë').waitFor();
+	const headers = { Authorization: `Bearer ${await tokenOf(page)}` };
+	await node.put('Family/Recipes.md', 'flour');
+	assert.ok((await node.fetch('/v1/move', { method: 'POST', headers, body: JSON.stringify({ from: 'Family/Recipes.md', to: 'Family/Cakes.md' }) })).ok);
+	assert.deepEqual(await texts(operator.getByRole('navigation', { name: 'Screens' }).getByRole('listitem')), ['Files', 'Recent', 'Links', 'Trash', 'Account', 'Manage']);
+	await openTab(operator, 'Activity');
+	const log = operator.getByTestId('log');
+	await log.getByText(/^Zoë \(Chrome on \w+\) deleted Family\/hills.jpg$/).waitFor();
+	const rename = log.getByRole('link', { name: /^Zoë \(.*\) renamed Family\/Recipes.md to Cakes.md$/ });
+	await rename.waitFor();
+	assert.deepEqual((await texts(rename.locator('[translate=no]'))).slice(1), ['Family/Recipes.md', 'Cakes.md']);
+	assert.equal(await log.getByText('Family/Cakes.md').count(), 0, 'the new name is no save of its own');
 	await openTab(page, 'Links');
 	await page.getByRole('button', { name: 'Revoke Zoë' }).waitFor();
 	await page.goto(`${node.url}/cluster`);
@@ -175,7 +187,7 @@ test('a camera roll of files named image.jpg is uploaded once, with the screen k
 	await choose(roll.slice(0, 3));
 	await page.getByText('3 files stored', { exact: true }).waitFor();
 	await eventually('the screen may turn off again', async () => (await page.evaluate(() => globalThis.locks.join())) === 'on,off');
-	assert.doesNotMatch(await page.getByTestId('uploads').textContent(), /Receipt|durable/);
+	assert.doesNotMatch(await page.getByTestId('uploads').textContent(), /Receipt|copies|copy/);
 	await press(page, 'Close the uploads');
 
 	await choose(roll.slice(0, 4).reverse());

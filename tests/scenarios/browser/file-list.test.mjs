@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { ALLOW, open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
-import { acceptWelcome, createUser, openTab, shareFolder, uploadPhoto } from '../../harness/browser/family.mjs';
+import { acceptWelcome, chooseNew, createUser, openTab, shareFolder, uploadPhoto } from '../../harness/browser/family.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
 import { centre, dropFiles, longPress } from '../../harness/browser/gestures.mjs';
 import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
@@ -125,7 +125,7 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 	await press(page.locator('.toast', { hasText: 'Deleted d.zip' }), 'Undo');
 	await see(page, 'd.zip is back');
 
-	await press(page, 'New text file');
+	await chooseNew(page, 'New text file');
 	await page.getByRole('textbox').fill('a.docx');
 	await keys('Enter');
 	await see(page, 'already exists');

@@ -137,6 +137,7 @@ test('a folder is deleted after a question that says how much it is, and comes b
 	};
 	let dialog = await clear();
 	await dialog.getByText('It holds 3 files with').waitFor();
+	await dialog.getByText('Share links to them stop working').waitFor();
 	await dialog.getByRole('button', { name: 'Cancel' }).click();
 	assert.equal(String(await stored(node, 'clear/whole/deep/b.txt')), 'deep/b.txt');
 	dialog = await clear();

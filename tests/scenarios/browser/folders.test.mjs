@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ALLOW, open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { chooseNew } from '../../harness/browser/family.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
@@ -16,7 +17,7 @@ const dialog = (page) => page.getByRole('dialog');
 test('a folder is made, stays without a file in it, and is not made twice', async () => {
 	const page = await open(browser, `${node.url}/files/made`, { allow: [ALLOW.changed] });
 	const make = async () => {
-		await page.getByRole('button', { name: 'New folder' }).click();
+		await chooseNew(page, 'New folder');
 		await dialog(page).getByLabel('Name').fill('ü new');
 		await page.keyboard.press('Enter');
 	};

@@ -193,7 +193,7 @@ test('while history is off the pages say so, a single file still comes back, and
 	await button(page, 'Undo').click();
 	await page.getByText('a.txt is back').waitFor();
 	await plain.fetch('/v1/files/a.txt', { method: 'DELETE' });
-	await link(page, 'Trash').click();
+	await link(page.getByRole('main'), 'Trash').click();
 	await page.getByText('History is off.').waitFor();
 	await inspect(page, 'history-off');
 	await page.getByLabel('Name of a file').fill('a.txt');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { elementsAdded, nextPaint, open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { showDetails } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
 import { pictures } from '../../harness/browser/pictures.mjs';
@@ -29,15 +30,17 @@ const SCREENS = {
 	node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 	cluster: ['/cluster', (page) => page.locator('[data-member]').first().waitFor()],
 	other: ['/nodes/node-b', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
-	activity: ['/activity', (page) => page.getByText('Copies queued').waitFor()],
+	activity: ['/activity', (page) => page.getByText('Copies to deliver').waitFor()],
 	access: ['/access', (page) => page.locator('[data-testid=no-keys], [data-key]').first().waitFor()],
-	connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
+	connect: ['/connect', (page) => page.getByText('For programs and scripts').waitFor()],
+	account: ['/account', (page) => page.getByRole('heading', { name: 'Sign-in' }).waitFor()],
+	links: ['/links', (page) => page.getByRole('heading', { name: 'Shared links' }).waitFor()],
 	settings: ['/settings', (page) => page.getByText('Theme').waitFor()],
 	unknown: ['/cluster/none', (page) => page.getByText('There is no such page').waitFor()]
 };
 
 /** The test files that check the accessibility of the same screens, mostly with more on them. */
-const COVERED_BY = { health: 'unattended', folder: 'everyday', large: 'cluster', text: 'everyday', missing: 'versions', cluster: 'machines', other: 'look', activity: 'activity', settings: 'unattended' };
+const COVERED_BY = { health: 'unattended', folder: 'everyday', large: 'cluster', text: 'everyday', missing: 'versions', cluster: 'machines', other: 'look', activity: 'activity', settings: 'unattended', account: 'unattended', links: 'file-list' };
 
 /** Goes there as by a link of the page's own, which is not loaded again. */
 async function visit(page, path, there) {
@@ -117,7 +120,10 @@ test('dialogs, menus and uploads are accessible', async () => {
 	await page.keyboard.press('Escape');
 	await page.getByLabel('Select up.txt').check();
 	await fine('selection');
+	await row.getByRole('img', { name: 'Has a link' }).waitFor();
 	await page.getByRole('button', { name: 'Delete' }).click();
+	await page.getByText('Share links to it stop working').waitFor();
+	await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
 	await page.getByRole('button', { name: 'Undo' }).waitFor();
 	await fine('toast');
 	await page.getByTestId('file-input').setInputFiles({ name: 'planets.csv', mimeType: 'text/csv', buffer: Buffer.from('x') });
@@ -140,7 +146,8 @@ test('no screen is wider than a phone', async () => {
 		assert.equal(over, 0, `${name} is ${over} pixels too wide`);
 	}
 	// The way round with a thumb.
-	await page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name: 'Cluster', exact: true }).tap();
+	await page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name: 'Manage' }).tap();
+	await page.getByRole('navigation', { name: 'Manage' }).getByRole('link', { name: 'Cluster' }).tap();
 	await page.getByRole('heading', { level: 1, name: 'Cluster' }).waitFor();
 	assert.deepEqual(page.complaints, []);
 });
@@ -164,7 +171,7 @@ test('where motion is not wanted nothing moves', async () => {
 	await page.getByRole('button', { name: 'Receipt' }).click();
 	await page.keyboard.press('Escape');
 	for (const name of ['Overview', 'Cluster', 'Activity', 'Settings']) {
-		await page.getByRole('link', { name, exact: true }).click();
+		await openTab(page, name);
 		await page.getByRole('heading', { level: 1, name }).waitFor();
 		assert.deepEqual(await moving(), [], name);
 	}
@@ -247,7 +254,7 @@ test('a ring of a thousand members is drawn, and is not made anew when they chan
 		}));
 		return route.fulfill({ json: { members, ring: { version: 'v', digest: String(round) }, roster: { number: 1, members: ['node-0'] } } });
 	});
-	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+	await openTab(page, 'Cluster');
 	await page.locator('path.piece').nth(999).waitFor({ state: 'attached' });
 	const pieces = () => page.locator('path.piece').evaluateAll((all) => all.map((piece) => piece.getAttribute('class')).join());
 	const added = await elementsAdded(page, async () => {

@@ -31,7 +31,7 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 	const dialog = page.getByRole('dialog');
 	await dialog.getByRole('button', { name: 'Create invitation' }).click();
 	const command = await dialog.locator('pre').textContent();
-	await dialog.getByText('only inside your network').waitFor();
+	await dialog.getByText('Works at home only').waitFor();
 	await dialog.getByText('Use a container instead').click();
 	await dialog.getByLabel('Name of the new machine').fill('node-a');
 	await dialog.getByText('A machine is already named node-a.').waitFor();

@@ -19,9 +19,17 @@ const everywhere = (what, check) =>
 		return true;
 	});
 
+const showControls = (page) => page.getByText('Start, pause or limit repair').click();
+
+async function repairControls(node) {
+	const page = await open(browser, `${node.url}/cluster/tasks`);
+	await showControls(page);
+	return page;
+}
+
 test('the bandwidth cap that is set is the cap of every member', async () => {
 	const [a] = cluster.nodes;
-	const page = await open(browser, `${a.url}/settings`);
+	const page = await repairControls(a);
 	const input = page.getByLabel(/^Bandwidth cap/);
 	const set = page.getByRole('button', { name: 'Set on every machine' });
 	await page.getByText('Now 40 MB/s.').waitFor();
@@ -41,7 +49,7 @@ test('the bandwidth cap that is set is the cap of every member', async () => {
 
 test('repair is paused and resumed everywhere, and a pause is seen', async () => {
 	const [a] = cluster.nodes;
-	const page = await open(browser, `${a.url}/settings`);
+	const page = await repairControls(a);
 	await page.getByRole('button', { name: 'Pause repair' }).click();
 	await page.getByText('Repair is paused').waitFor();
 	await everywhere('repair is paused', (status) => status.healing.paused);
@@ -50,7 +58,8 @@ test('repair is paused and resumed everywhere, and a pause is seen', async () =>
 	await page.getByRole('button', { name: 'Resume repair' }).click();
 	await everywhere("the overview's remedy works", (status) => !status.healing.paused);
 	await a.repair('pause');
-	await page.goto(`${a.url}/settings`);
+	await page.goto(`${a.url}/cluster/tasks`);
+	await showControls(page);
 	await page.getByRole('button', { name: 'Resume repair' }).click();
 	await everywhere('repair goes on', (status) => !status.healing.paused);
 	await page.getByRole('button', { name: 'Repair now' }).click();
@@ -63,7 +72,7 @@ test('a scrub that is asked for is made on every machine', async () => {
 	await a.put('scrub/me.bin', randomBytes(100_000), 'application/octet-stream', '?durability=all');
 	const before = new Map();
 	for (const node of running()) before.set(node.id, (await node.json('/v1/status')).healing.scrub.at ?? null);
-	const page = await open(browser, `${a.url}/settings`);
+	const page = await repairControls(a);
 	await page.getByRole('button', { name: 'Scrub now' }).click();
 	await page.getByText('Scrub started on every machine').waitFor();
 	await everywhere('every member has scrubbed', ({ id, healing }) => healing.scrub.at && healing.scrub.at !== before.get(id) && healing.scrub.bad === 0);
@@ -72,7 +81,7 @@ test('a scrub that is asked for is made on every machine', async () => {
 
 test('what one member refuses to do is said with its name', async () => {
 	const [a] = cluster.nodes;
-	const page = await open(browser, `${a.url}/settings`);
+	const page = await repairControls(a);
 	await page.route('**/v1/repair', (route) =>
 		route.fulfill({ status: 202, json: { nodes: [{ node: 'node-a', accepted: true }, { node: 'node-b', accepted: false, detail: 'it did not respond: try again' }] } })
 	);
@@ -97,8 +106,8 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await farewell.getByText(/will be removed from the roster automatically in \d+ min/).waitFor();
 	await farewell.getByRole('button', { name: 'Forget it now…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Forget node-e?' });
-	await dialog.getByText(/It loses its vote/).waitFor();
-	await dialog.getByText(/still has the cluster's secrets/).waitFor();
+	await dialog.getByText(/Data that only it holds is lost/).waitFor();
+	await dialog.getByText(/can still rejoin and read all files/).waitFor();
 	assert.equal(await dialog.getByRole('checkbox').count(), 0, 'data is given up only after a refusal');
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Cancel' }).click();
@@ -154,7 +163,7 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	const farewell = page.getByTestId('farewell');
 	await farewell.getByRole('button', { name: 'Leave the cluster…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Let node-d leave?' });
-	await dialog.getByText(/moves its [\d,]+ chunks \(.*\) to the \d other machines/).waitFor();
+	await dialog.getByText(/moves its data to the \d other machines/).waitFor();
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Leave the cluster', exact: true }).click();
 	for (const p of [page, elsewhere]) await p.locator('h1 [data-status="leaving"]').waitFor();

@@ -196,8 +196,8 @@ test('https shows why an order failed, gets its certificate, and is turned off',
 	const { directory, pem } = await startAuthority(context);
 	const page = await ownerPage('/settings/https');
 	const order = async (url) => {
-		await page.getByText('Use another authority').click();
-		await fill(page, { 'Public name': 'https://home.example.org/', 'URL of its ACME directory': url, 'Certificates to trust there, in PEM': pem });
+		await page.getByText('More options').click();
+		await fill(page, { 'Public name': 'https://home.example.org/', "URL of another authority's ACME directory": url, 'Certificates to trust there, in PEM': pem });
 		await page.getByLabel('I accept the terms of service of that authority').check();
 		await confirm(page, 'Order the certificate');
 	};

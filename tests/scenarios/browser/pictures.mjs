@@ -101,7 +101,7 @@ test('pictures of every screen', async () => {
 		node: ['/nodes/node-a', (page) => page.getByRole('heading', { name: 'Storage' }).waitFor()],
 		tasks: ['/cluster/tasks', (page) => page.locator('[data-task]:visible').first().waitFor()],
 		activity: ['/activity', (page) => page.getByTestId('log').waitFor()],
-		connect: ['/connect', (page) => page.getByRole('heading', { name: 'curl' }).waitFor()],
+		connect: ['/connect', (page) => page.getByText('For programs and scripts').waitFor()],
 		settings: ['/settings', (page) => page.getByText('Theme').waitFor()]
 	};
 	for (const [name, [path, there]] of Object.entries(screens)) await take(name, node.url + path, there);

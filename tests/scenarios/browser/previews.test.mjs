@@ -23,7 +23,7 @@ test('a hostile name is text wherever it appears', async () => {
 	await page.getByTestId('preview').getByText('hostile').waitFor();
 	await page.goto(`${node.url}/activity`);
 	await node.put(name, 'again', 'text/plain');
-	await page.getByTestId('log').getByText(/Stored hostile\/<img/).nth(1).waitFor();
+	await page.getByTestId('log').getByText(/Saved hostile\/<img/).nth(1).waitFor();
 	await page.goto(`${node.url}/files/hostile`);
 	await act(page, name.replaceAll('"', '\\"'), 'Delete');
 	await page.getByText(/^Deleted <img/).waitFor();

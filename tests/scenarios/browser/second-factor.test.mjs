@@ -26,6 +26,8 @@ async function turnOn(page, check = async () => {}) {
 	await page.getByRole('img', { name: 'QR code of the setup key' }).waitFor();
 	await check();
 	const seed = await page.locator('dialog pre').textContent();
+	const uri = await page.getByRole('link', { name: 'open the app on this device' }).getAttribute('href');
+	assert.match(uri, new RegExp(`^otpauth://totp/.*secret=${seed.replaceAll(' ', '')}`));
 	await page.getByLabel('Your password').fill(PASSWORD);
 	await page.getByLabel(APP_CODE).fill(codeAt('now', seed));
 	await press(page, 'Turn on');

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { chooseDurability, row, showDetails, state, stored } from '../../harness/browser/files.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -164,7 +165,7 @@ test('an upload for all owners fails while one is away, is no success when tried
 	c.start();
 	await cluster.settled();
 	await item.getByRole('button', { name: /^Try/ }).click();
-	await item.getByText('not uploaded again, 3 of 3 copies durable').waitFor();
+	await item.getByText('not uploaded again, 3 of 3 copies stored').waitFor();
 	assert.deepEqual(sent, ['PUT /v1/files/all/f.bin', 'POST /v1/copy', 'POST /v1/copy']);
 	const [head] = (await a.json('/v1/stat/all/f.bin')).versions;
 	assert.deepEqual([head.size, (await a.json('/v1/stat/all/f.bin')).versions.length], [bytes.length, 1]);
@@ -186,9 +187,9 @@ test('a page whose node is gone says so, finds another member, and recovers when
 	await banner.getByRole('link', { name: /^Open node-[bc]$/ }).waitFor();
 	await banner.getByRole('button', { name: 'Stay here' }).click();
 	assert.deepEqual(await violations(page), []);
-	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+	await openTab(page, 'Cluster');
 	await page.getByRole('heading', { name: 'Cluster', exact: true }).waitFor();
-	await page.goBack();
+	await openTab(page, 'Files');
 	a.start();
 	await banner.waitFor({ state: 'detached' });
 	await cluster.settled();

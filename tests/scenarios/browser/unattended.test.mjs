@@ -12,6 +12,7 @@ import { after, test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { BIN } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
 
@@ -94,10 +95,10 @@ test('an admin adds, tests and removes an alert and a heartbeat, and never sees 
 	assert.ok(received.some((request) => /^\/secret-topic .*test/.test(request)), received.join('\n'));
 	assert.doesNotMatch(await page.content(), /secret-(topic|monitor)/);
 
-	await page.getByRole('link', { name: 'Overview' }).click();
+	await openTab(page, 'Overview');
 	await page.getByTestId('headline').waitFor();
 	await page.getByRole('link', { name: 'Add an alert' }).waitFor({ state: 'detached' });
-	await page.getByRole('link', { name: 'Settings' }).click();
+	await openTab(page, 'Settings');
 	for (const each of [row, heartbeat]) {
 		await each.getByRole('button', { name: /^Remove/ }).click();
 		await dialog.getByRole('button', { name: 'Remove' }).click();
@@ -158,10 +159,10 @@ test('Overview shows a mass deletion with the preview of its restore, and mutes 
 	await page.goBack();
 	await notice.getByRole('button', { name: 'Mute this key' }).click();
 	await notice.waitFor({ state: 'detached' });
-	await page.getByRole('link', { name: 'Settings' }).click();
+	await openTab(page, 'Settings');
 	await page.getByRole('button', { name: /^Unmute/ }).click();
 	await page.locator('[data-muted]').waitFor({ state: 'detached' });
-	await page.getByRole('link', { name: 'Overview' }).click();
+	await openTab(page, 'Overview');
 	await notice.getByRole('button', { name: 'Got it' }).click();
 	await notice.waitFor({ state: 'detached' });
 	assert.deepEqual(page.complaints, []);

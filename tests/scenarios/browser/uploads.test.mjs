@@ -8,6 +8,7 @@ import { after, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { ALLOW, open } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
+import { openTab } from '../../harness/browser/family.mjs';
 import { act, item, row, sha, state, stored } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
@@ -27,7 +28,8 @@ test('a file that is picked is stored, receipted, listed and downloaded as it wa
 	await row(page, 'picked/picked.bin').waitFor();
 	await item(page, 'picked/picked.bin').getByRole('button', { name: 'Receipt' }).click();
 	const receipt = page.getByRole('dialog');
-	await receipt.getByText(/1 of \d cop(y|ies) durable/).waitFor();
+	await receipt.getByText(/1 of \d cop(y|ies) stored/).waitFor();
+	await receipt.getByText('Details').click();
 	await receipt.getByText('9 MiB in 3 chunks').waitFor();
 	await page.keyboard.press('Escape');
 	await receipt.waitFor({ state: 'detached' });
@@ -147,7 +149,7 @@ test('a retry does not send again what is there already', async () => {
 	await page.getByTestId('file-input').setInputFiles({ name: 'lost.bin', mimeType: 'application/octet-stream', buffer: bytes });
 	await eventually('it has failed', async () => (await state(page, 'retry/lost.bin')) === 'failed');
 	await item(page, 'retry/lost.bin').getByRole('button', { name: /^Try/ }).click();
-	await item(page, 'retry/lost.bin').getByText(/^Already stored; not uploaded again, 1 of \d cop(y|ies) durable$/).waitFor();
+	await item(page, 'retry/lost.bin').getByText(/^Already stored; not uploaded again, 1 of \d cop(y|ies) stored$/).waitFor();
 	await item(page, 'retry/lost.bin').getByRole('button', { name: 'Receipt' }).waitFor();
 	assert.equal(sent, 1);
 
@@ -223,9 +225,10 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	assert.equal((await node.json('/v1/files?prefix=dock/')).files.length, 4);
 	await page.unrouteAll({ behavior: 'wait' });
 	// Going elsewhere on the page leaves it where it is.
-	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+	await openTab(page, 'Cluster');
 	await dock.getByRole('button', { name: 'Receipt' }).first().click();
 	const receipt = page.getByRole('dialog');
+	await receipt.getByText('Details').click();
 	const { versions } = await node.json('/v1/stat/dock/7.bin');
 	for (const part of [/^Version$|Version/, versions[0].cid, versions[0].version]) await receipt.getByText(part).first().waitFor();
 	await close(page);

@@ -39,8 +39,9 @@ async function invite(browser) {
  */
 async function connectDrive(page) {
 	await page.goto(`${url}/connect`);
+	await page.getByText('If it does not open').click();
 	await page.getByTestId('numeric').filter({ hasText: numericUrl }).waitFor();
-	await page.getByTestId('reach').filter({ hasText: 'sign-ins and app keys' }).waitFor();
+	await page.getByTestId('reach').filter({ hasText: 'Works at home only' }).waitFor();
 	await page.getByRole('button', { name: 'Get a user name and password' }).first().click();
 	await page.getByLabel('Name of the app').fill('drive');
 	await page.getByRole('button', { name: 'Create key' }).click();

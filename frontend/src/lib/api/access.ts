@@ -1,7 +1,7 @@
 /** Keys and links, and the rights that they give. */
 import { post, query } from './client';
 import { ApiError, json, request } from './http';
-import type { AddressInfo, Authors, CreatedInvitation, CreatedKey, CreatedSignIn, Grant, Keys, LoginInfo, Me, NewKey, Token } from './types';
+import type { AddressInfo, Authors, CreatedInvitation, CreatedKey, CreatedSignIn, Grant, KeyInfo, Keys, LoginInfo, Me, NewKey, Token } from './types';
 
 /** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
 export const me = (): Promise<Me> => json('/v1/me');
@@ -22,12 +22,15 @@ export async function revoke(id: string): Promise<void> {
 	await request(`/v1/keys/${encodeURIComponent(id)}`, { method: 'DELETE' });
 }
 
-/** Whether the caller can see a key with this id. */
-export async function exists(id: string): Promise<boolean> {
+/** The key with this id, if the caller can see it. */
+export async function find(id: string): Promise<KeyInfo | undefined> {
 	// Keys are listed in the order of their ids, so the page that starts just before this id contains it.
 	const before = `${id.slice(0, 12)}${'2'.repeat(id.length - 12)}`;
-	return (await keys(before)).keys.some((key) => key.id === id);
+	return (await keys(before)).keys.find((key) => key.id === id);
 }
+
+/** Whether the caller can see a key with this id. */
+export const exists = async (id: string): Promise<boolean> => (await find(id)) !== undefined;
 
 /** The names of the users or keys with these ids, at most 100. */
 export const authors = async (ids: string[]): Promise<Authors['names']> => (await json<Authors>(`/v1/authors${query({ ids: ids.join() })}`)).names;

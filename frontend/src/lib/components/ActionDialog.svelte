@@ -16,8 +16,10 @@
 		action: () => Promise<unknown>;
 		onclose: () => void;
 		children: Snippet;
+		/** A link into the guide. */
+		help?: Snippet;
 	}
-	const { title, label, danger = false, disabled = false, messages, action, onclose, children }: Props = $props();
+	const { title, label, danger = false, disabled = false, messages, action, onclose, children, help }: Props = $props();
 	const id = $props.id();
 
 	const submission = new Submission(untrack(() => messages));
@@ -27,7 +29,7 @@
 	});
 </script>
 
-<Dialog {title} busy={submission.busy} {onclose}>
+<Dialog {title} busy={submission.busy} {help} {onclose}>
 	<form id="{id}-form" class="grid break" {onsubmit}>{@render children()}</form>
 	<ErrorNotice text={submission.error} />
 	{#snippet actions()}

@@ -36,7 +36,7 @@
 	});
 </script>
 
-<Dialog title="Delete {title}?" {onclose}>
+<Dialog title="Delete {title}?" subject={folders.length === 1 && files.length === 0 ? shortName(folders[0] ?? '') : ''} {onclose}>
 	<p role="status" class="number">
 		{#if below.state === 'failed'}The contents cannot be listed now.
 		{:else if below.state === 'more'}There are more than {count(MOST_LISTED)} files inside.
@@ -50,6 +50,7 @@
 			{policy.value ? 'History is off, so they will not be in the trash.' : 'They go to the trash only where history is on.'}
 			{below.state === 'more' || below.state === 'failed' ? 'There will be no “Undo” button.' : 'You can choose “Undo” right afterwards.'}
 		{/if}
+		Share links to them stop working for good.
 	</p>
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>

@@ -65,7 +65,7 @@
 </script>
 
 <p class="muted">
-	These versions were written concurrently. All are kept until you choose one.
+	This file was changed in two places at once. All versions are kept until you choose one.
 </p>
 {#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}
 {#if stat}
@@ -74,7 +74,7 @@
 			<section class="card" aria-label="Version of {nodeOf(version.version)}" data-version={version.version}>
 				<header>
 					<h3>Written on {nodeOf(version.version)}</h3>
-					{#if version.head}<span class="badge tone-good"><Icon name="check" size={14} />read by default</span>
+					{#if version.head}<span class="badge tone-good"><Icon name="check" size={14} />current</span>
 					{:else}<span class="badge tone-warn"><Icon name="conflict" size={14} />conflict</span>{/if}
 				</header>
 				<Preview {name} version={version.version} cid={version.cid} size={version.size} contentType={version.content_type} />
@@ -83,7 +83,7 @@
 					<dd>{bytes(version.size, settings.units)}</dd>
 					<dt>Stored</dt>
 					<dd>{dateTime(version.created_at)}</dd>
-					{#if !session.isMember}
+					{#if !session.user}
 						<dt>CID</dt>
 						<dd><code title={version.cid}>{shortId(version.cid)}</code></dd>
 					{/if}

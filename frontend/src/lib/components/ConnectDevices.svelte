@@ -2,8 +2,10 @@
 <script lang="ts">
 	import { shellWord } from '$lib/format/names';
 	import { DOWNLOADS_URL } from '$lib/release';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import AppKeyDialog from './account/AppKeyDialog.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
 	import PhoneDialog from './PhoneDialog.svelte';
 	import ReachNotice from './ReachNotice.svelte';
@@ -23,7 +25,7 @@
 {/snippet}
 
 {#snippet credentials()}
-	{#if session.user}<button class="link" onclick={() => (dialog = 'key')}>Get a user name and password</button> for it. Your own password does not work there.
+	{#if session.user}<button class="link" onclick={() => (dialog = 'key')}>Get a user name and password</button> for it.
 	{:else if !session.signedIn}Leave the name and password empty, or type anything.
 	{:else}The name and password are the id and secret of {#if session.managesKeys}<a href="/access">an access key</a>{:else}your key{/if}.{/if}
 {/snippet}
@@ -47,7 +49,7 @@
 				<Secret label="Folder" text={dav} />
 				<p>{@render credentials()}</p>
 			{:else}
-				<p class="notice tone-info"><Icon name="info" />Windows sends passwords only over https. {session.operates ? 'Turn it on first.' : 'Ask the administrator to turn it on.'}</p>
+				<p class="muted">Windows sends passwords only over https. {#if session.operates}<a href={OWNER_PAGES.https}>Turn it on first.</a>{:else}Ask the administrator to turn it on.{/if}</p>
 			{/if}
 		</div>
 	</section>
@@ -68,7 +70,7 @@
 			<p class="hint">
 				{#if DOWNLOADS_URL}<a href={DOWNLOADS_URL} target="_blank" rel="noopener noreferrer">Download the program</a> for your system.
 				{:else if session.isMember}Ask the administrator for the program.
-				{:else}For Linux, the program is in the KeplerFS package. For Windows or a Mac, follow <code>docs/guide/CLIENTS.md</code> in the manual.{/if}
+				{:else}For Linux, the program is in the KeplerFS package. For Windows or a Mac, <GuideLink page="CLIENTS" section="build-it" text="build it" />.{/if}
 			</p>
 		</div>
 	</section>

@@ -14,7 +14,7 @@
 <nav aria-label="Folders">
 	<ol class="row wrap">
 		{#each [{ label: 'Files', prefix: '' }, ...crumbs(prefix)] as crumb (crumb.prefix)}
-			<li><a href={folderHref(crumb.prefix)} {@attach dropInto(crumb.prefix, onmove)}>{visible(crumb.label)}</a></li>
+			<li><a href={folderHref(crumb.prefix)} translate={crumb.prefix ? 'no' : undefined} {@attach dropInto(crumb.prefix, onmove)}>{visible(crumb.label)}</a></li>
 		{/each}
 	</ol>
 </nav>

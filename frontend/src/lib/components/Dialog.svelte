@@ -2,17 +2,22 @@
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import Icon from './Icon.svelte';
+	import Sentence from './Sentence.svelte';
 
 	interface Props {
 		title: string;
+		/** The name of a file, a folder or a person in the title. */
+		subject?: string;
 		onclose: () => void;
 		wide?: boolean;
 		/** Work is running that only this dialog reports on, so only its own buttons close it. */
 		busy?: boolean;
 		children: Snippet;
 		actions?: Snippet;
+		/** A link into the guide. */
+		help?: Snippet;
 	}
-	const { title, onclose, wide = false, busy = false, children, actions }: Props = $props();
+	const { title, subject = '', onclose, wide = false, busy = false, children, actions, help }: Props = $props();
 	const id = $props.id();
 
 	const dismiss = () => {
@@ -59,8 +64,9 @@
 >
 	<div class="inner">
 		<header>
-			<h2 id="{id}-title">{title}</h2>
+			<h2 id="{id}-title"><Sentence text={title} names={[subject]} /></h2>
 			<button class="button bare square small" disabled={busy} onclick={onclose} aria-label="Close"><Icon name="cross" /></button>
+			{#if help}<span class="help small">{@render help()}</span>{/if}
 		</header>
 		<div class="content">{@render children()}</div>
 		{#if actions}<footer>{@render actions()}</footer>{/if}
@@ -116,5 +122,12 @@
 		padding: 12px 20px;
 		border-top: 1px solid var(--line);
 		background: var(--bg);
+	}
+	/* It follows the cross, which gets the first focus. */
+	.help {
+		order: 1;
+	}
+	header > .button {
+		order: 2;
 	}
 </style>

@@ -79,7 +79,7 @@
 				<div class="item" role="listitem" data-state={item.state} data-name={item.name}>
 					<span class="tone-{tone} sign"><Icon name={icon} /></span>
 					<div class="what">
-						<p class="cut">{name}</p>
+						<p class="cut" translate="no">{name}</p>
 						<p class="hint cut number" class:error={item.state === 'failed'} title={said(item)}>{said(item)}</p>
 						{#if item.state === 'sending' || item.state === 'finishing'}
 							<progress max={item.file.size || 1} value={item.sent} aria-label="Progress of {name}"></progress>

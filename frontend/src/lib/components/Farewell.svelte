@@ -9,7 +9,9 @@
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import Details from './Details.svelte';
 	import Dialog from './Dialog.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon from './Icon.svelte';
 
 	interface Props {
@@ -80,7 +82,7 @@
 </script>
 
 <section class="card" data-testid="farewell">
-	<header><h2>Remove this machine</h2></header>
+	<header><h2>Remove this machine</h2><GuideLink page="OPERATIONS" section="remove-a-node" text="Help" /></header>
 	<div class="body grid">
 		{#if member.status === 'leaving'}
 			<p>The machine is moving its data to other machines. It keeps serving, and stops when it is done.</p>
@@ -114,26 +116,21 @@
 {#if asking}
 	<Dialog title={asking === 'leave' ? `Let ${member.id} leave?` : `Forget ${member.id}?`} onclose={close}>
 		{#if asking === 'leave'}
-			<ul class="what">
-				<li>It stops accepting data and moves {live.status ? `its ${plural(live.status.storage.chunks, 'chunk')} (${bytes(live.status.storage.bytes, settings.units)})` : 'its data'} to the {plural(others.length, 'other machine')}.</li>
-				<li>It keeps serving until its data has moved, then stops. This page then switches to another machine.</li>
-				<li>Once it has left, a restart makes it join as a new machine.</li>
-				{#if others.length < wanted}
-					<li class="warn">With the {plural(others.length, 'machine')} that {others.length === 1 ? 'stays' : 'stay'} there will be {plural(others.length, 'copy', 'copies')} of everything instead of {wanted}.</li>
-				{/if}
-			</ul>
+			<p>It moves its data to the {plural(others.length, 'other machine')}, and then stops.</p>
+			{#if others.length < wanted}<p><strong>Files will have {plural(others.length, 'copy', 'copies')} instead of {wanted}.</strong></p>{/if}
+			<Details>
+				{#if live.status}<p>It has {plural(live.status.storage.chunks, 'chunk')} ({bytes(live.status.storage.bytes, settings.units)}), and keeps serving until they have moved.</p>{/if}
+				<p>This page then switches to another machine. After a restart, the machine joins as a new one.</p>
+			</Details>
 		{:else}
-			<ul class="what">
-				<li>It loses its vote, and the other machines stop queueing copies for it.</li>
-				<li>Data that only it holds is lost, unless it returns and joins as a new machine.</li>
-				<li>Its disk is not changed.</li>
-				<li class="warn">It still has the cluster's secrets: if it is switched on, it rejoins and can read all files. If it was stolen or given away, follow <code>docs/guide/THEFT.md</code> in the manual.</li>
-			</ul>
+			<p><strong>Data that only it holds is lost,</strong> unless it returns.</p>
+			<p>It can still rejoin and read all files. If it was stolen or given away, <GuideLink page="THEFT" text="lock it out" />.</p>
+			<Details><p>It loses its vote, and the other machines stop queueing copies for it. Its disk is not changed, and still has the cluster's secrets.</p></Details>
 		{/if}
 		{#if error}<p class="notice tone-bad" role="alert"><Icon name="warn" />{error}</p>{/if}
 		{#if offersLost}
 			<label class="choice"><input type="checkbox" bind:checked={isLost} />Its disks are permanently lost: give up the data that only it holds</label>
-			<p class="hint">This is <code>--lost</code>. Do not choose it for a machine that is only switched off or unreachable.</p>
+			<p class="hint">Not for a machine that is only switched off or unreachable.</p>
 		{/if}
 		{#snippet actions()}
 			<button class="button" onclick={close}>Cancel</button>
@@ -145,14 +142,5 @@
 <style>
 	progress {
 		height: 6px;
-	}
-	.what {
-		display: grid;
-		gap: 9px;
-		padding-left: 18px;
-		list-style: disc;
-	}
-	.warn {
-		color: var(--warn);
 	}
 </style>

@@ -8,9 +8,11 @@
 	import { remove as removeAll } from '$lib/state/removal';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { sharing as shared } from '$lib/state/sharing.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import ClearDialog from './ClearDialog.svelte';
 	import Conflicts from './Conflicts.svelte';
+	import DeleteLinkedDialog from './DeleteLinkedDialog.svelte';
 	import Dialog from './Dialog.svelte';
 	import { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
@@ -38,6 +40,8 @@
 	let resolving = $state<string | null>(null);
 	/** Folders, and the files picked with them, which are to be deleted once that is confirmed. */
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
+	/** Files whose deletion would end a link, and waits to be confirmed. */
+	let linked = $state.raw<FileEntry[] | null>(null);
 	/** What is to get a link. */
 	let sharing = $state.raw<string[] | null>(null);
 	/** The folder whose members are shown. */
@@ -54,12 +58,14 @@
 		resolving = name;
 	}
 
-	/** Deletes files at once, and asks before folders: they may hold much. */
+	/** Deletes files at once. It asks before folders, which may hold much, and before it ends a link. */
 	function remove(files: FileEntry[], folders: string[] = []) {
-		if (folders.length > 0) {
-			clearing = { files, folders };
-			return;
-		}
+		if (folders.length > 0) clearing = { files, folders };
+		else if (files.some(({ name }) => shared.hasLink(name))) linked = files;
+		else removeFiles(files);
+	}
+
+	function removeFiles(files: FileEntry[]): void {
 		onstart?.();
 		void removeAll(files, null, onchange);
 	}
@@ -94,10 +100,10 @@
 			// Where a token is needed, this URL is of no use to a friend.
 			label: api.isOpen() ? 'Copy link' : 'Copy API URL',
 			icon: 'link',
-			may: !session.isMember,
+			may: !session.user,
 			run: () => void copyText(session.publicOrigin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
 		},
-		{ label: 'Copy CID', icon: 'copy', may: !session.isMember, run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
+		{ label: 'Copy CID', icon: 'copy', may: !session.user, run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
 		{ label: 'Rename…', icon: 'rename', shortcut: 'F2', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },
 		{ label: 'Move to…', icon: 'folder', may: session.may('write', file.name), run: () => (moving = { how: 'move', names: [file.name] }) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: file.name, how: 'copy' }) },
@@ -161,7 +167,7 @@
 {/if}
 
 {#if resolving !== null}
-	<Dialog title="Concurrent versions of {visible(base(resolving))}" wide onclose={() => (resolving = null)}>
+	<Dialog title="Choose a version of {visible(base(resolving))}" subject={visible(base(resolving))} wide onclose={() => (resolving = null)}>
 		<Conflicts
 			name={resolving}
 			onresolved={() => {
@@ -183,6 +189,11 @@
 		}}
 		onclose={() => (clearing = null)}
 	/>
+{/if}
+
+{#if linked}
+	{@const files = linked}
+	<DeleteLinkedDialog names={files.map(({ name }) => name)} ondelete={() => removeFiles(files)} onclose={() => (linked = null)} />
 {/if}
 
 {#if sharing !== null}<ShareDialog names={sharing} onclose={() => (sharing = null)} />{/if}

@@ -6,7 +6,7 @@
 	const [start, end] = $derived(splitEnd(label));
 </script>
 
-<span class="parts"><span class="cut" dir="auto">{start}</span>{end}</span>
+<span class="parts" translate="no"><span class="cut" dir="auto">{start}</span>{end}</span>
 
 <style>
 	span {

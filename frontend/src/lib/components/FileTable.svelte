@@ -105,7 +105,7 @@
 					</span>
 					<span class="two">
 						<a data-opens class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)} aria-label={visible(item.label)}><FileName label={visible(item.label)} /></a>
-						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
+						{#if item.parent}<span class="hint cut">in <span translate="no">{visible(item.parent.slice(0, -1))}</span></span>
 						{:else if size}<span class="hint cut narrow number">{sum ? `${plural(sum.files, 'file')}, ${size}` : `${size}, ${date}`}</span>{/if}
 					</span>
 					<SharingBadges name={item.name} />

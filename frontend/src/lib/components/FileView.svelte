@@ -15,10 +15,12 @@
 	import { place, type How } from '$lib/state/placing';
 	import { settings } from '$lib/state/settings.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { sharing as shared } from '$lib/state/sharing.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import { undo } from '$lib/state/undo';
 	import Conflicts from './Conflicts.svelte';
 	import Crumbs from './Crumbs.svelte';
+	import DeleteLinkedDialog from './DeleteLinkedDialog.svelte';
 	import FileDetails from './FileDetails.svelte';
 	import Versions from './history/Versions.svelte';
 	import FileIcon from './FileIcon.svelte';
@@ -38,6 +40,7 @@
 	let changes = $state(0);
 	let naming = $state.raw<{ how: How; attempt?: FailedAttempt } | null>(null);
 	let sharing = $state(false);
+	let asksToDelete = $state(false);
 	/** What could not be done, for there is a file of that name. */
 	let taken = $state.raw<{ how: How; to: string } | null>(null);
 	const head = $derived(stat?.versions.find((v) => v.head) ?? stat?.versions[0] ?? null);
@@ -60,6 +63,8 @@
 
 	const reload = () => void load().then(() => (changes += 1));
 	const edit = () => void drafts.open(name).catch((e: unknown) => toasts.fail('Cannot edit', e));
+
+	$effect(() => shared.follow(folder(name)));
 
 	onMount(() => {
 		void load();
@@ -100,7 +105,7 @@
 	const more = (): MenuItem[] => [
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', name), run: () => (naming = { how: 'move' }) },
 		{ label: 'Copy…', icon: 'files', run: () => (naming = { how: 'copy' }) },
-		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', name), run: () => void remove() }
+		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', name), run: () => (shared.hasLink(name) ? (asksToDelete = true) : void remove()) }
 	];
 </script>
 
@@ -110,7 +115,7 @@
 	<header class="top">
 		<div class="where">
 			<Crumbs prefix={folder(name)} />
-			<h1 class="break">{visible(base(name))}</h1>
+			<h1 class="break" translate="no">{visible(base(name))}</h1>
 			{#if head}<p class="muted number">{fileType(name, head.content_type).label}, {bytes(head.size, settings.units)}, modified {minute(modified(head))}</p>{/if}
 		</div>
 		{#if head && !draft}
@@ -140,7 +145,7 @@
 		{/if}
 		{#if stat.versions.length > 1}
 			<section class="card">
-				<header><h2>{plural(stat.versions.length, 'concurrent version')}</h2></header>
+				<header><h2>{plural(stat.versions.length, 'version')} to choose from</h2></header>
 				<div class="body grid"><Conflicts {name} onresolved={() => void load()} /></div>
 			</section>
 		{:else if !draft}
@@ -164,6 +169,8 @@
 </div>
 
 {#if sharing}<ShareDialog names={[name]} onclose={() => (sharing = false)} />{/if}
+
+{#if asksToDelete}<DeleteLinkedDialog names={[name]} ondelete={() => void remove()} onclose={() => (asksToDelete = false)} />{/if}
 
 {#if naming}
 	{@const { how, attempt } = naming}

@@ -26,12 +26,12 @@
 
 {#snippet link(name: string, label: string, icon: IconName)}
 	<a class="row" href={folderHref(name)} title={visible(name)} aria-current={isOnFolder && name === current ? 'location' : undefined} {@attach dropInto(name)}>
-		<Icon name={icon} /><span class="cut">{label}</span>
+		<Icon name={icon} /><span class="cut" translate={name === user.home ? undefined : 'no'}>{label}</span>
 	</a>
 {/snippet}
 
 {#if shared.length > 0}
-	<nav aria-label="Shared folders" class:wide-only={!isOnFolder || !session.isMember}>
+	<nav aria-label="Shared folders" class:wide-only={!isOnFolder}>
 		{#if !user.has_lost_home}{@render link(user.home, 'My folder', 'home')}{/if}
 		<p class="hint wide-only">Shared with you</p>
 		{#each shared as name (name)}{@render link(name, shortName(name), 'folder')}{/each}

@@ -1,6 +1,6 @@
 <!-- A folder's page. -->
 <script lang="ts">
-	import { onMount, untrack } from 'svelte';
+	import { onMount } from 'svelte';
 	import { unlisted } from '$lib/format/grants';
 	import { historyHref, trashHref } from '$lib/format/history';
 	import { fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
@@ -50,10 +50,7 @@
 		return watchFolder(folder);
 	});
 
-	const caller = $derived(session.me?.id);
-	$effect(() => {
-		if (caller) untrack(() => sharing.load(prefix));
-	});
+	$effect(() => sharing.follow(prefix));
 
 	function changed(): Promise<void> {
 		session.refresh();
@@ -73,13 +70,15 @@
 	/** Buttons in the header of a wide screen. A phone has these and `toolItems` in one menu. */
 	const headerItems: MenuItem[] = $derived([
 		{ label: 'Download all', icon: 'download', may: prefix !== '' && !folder.isEmpty, run: () => void downloadArchive(prefix) },
-		...(actions && prefix !== '' ? [actions.shareItem([prefix])] : []),
-		{ label: 'New text file', icon: 'text', may: writable && session.may('read', prefix), run: () => (making = 'text file') },
-		{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = 'folder') }
+		...(actions && prefix !== '' ? [actions.shareItem([prefix])] : [])
+	]);
+	const newItems: MenuItem[] = $derived([
+		{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = 'folder') },
+		{ label: 'New text file', icon: 'text', may: writable && session.may('read', prefix), run: () => (making = 'text file') }
 	]);
 	const toolItems: MenuItem[] = $derived([
 		...(actions ? [actions.accessItem(prefix)] : []),
-		{ label: 'Recent', icon: 'wait', may: session.seesHistory && !session.isMember && prefix === session.home, href: RECENT_HREF },
+		{ label: 'Recent', icon: 'wait', may: session.seesHistory && !session.user && !session.operates && prefix === session.home, href: RECENT_HREF },
 		{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
 		{ label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }
 	]);
@@ -102,11 +101,11 @@
 	<header class="top">
 		<div class="where">
 			{#if prefix !== ''}<Crumbs prefix={parentOf(prefix)} onmove={actions?.moveInto} />{/if}
-			<div class="row"><h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1><SharingBadges name={prefix} /></div>
+			<div class="row"><h1 class="cut" translate={prefix === '' ? undefined : 'no'}>{prefix === '' ? 'Files' : shortName(prefix)}</h1><SharingBadges name={prefix} /></div>
 		</div>
 		<div class="row wrap actions">
-			{@render buttons(headerItems, 'wide-only', 18)}
-			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
+			{@render buttons(headerItems, 'bare wide-only', 18)}
+			{#if session.may('add', prefix)}<UploadZone {prefix} {newItems} />{/if}
 			{@render phoneMenu([...headerItems.slice().reverse(), ...toolItems], 'More actions for this folder', false)}
 		</div>
 	</header>
@@ -172,7 +171,7 @@
 			flex: 1 1 0;
 		}
 		.actions {
-			gap: 2px;
+			gap: 4px;
 		}
 	}
 </style>

@@ -1,12 +1,14 @@
 <!-- Makes an invitation for a new machine, shows the command to run there, and notices the machine's arrival. -->
 <script lang="ts">
 	import { api, type CreatedInvitation } from '$lib/api';
-	import { dateTime } from '$lib/format/format';
+	import { minute } from '$lib/format/format';
 	import { publicNameAdvice, settingsSource } from '$lib/format/installation';
 	import { explain } from '$lib/state/explain';
 	import { live } from '$lib/state/live.svelte';
 	import ContainerInvitation from './ContainerInvitation.svelte';
+	import Details from './Details.svelte';
 	import Dialog from './Dialog.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon from './Icon.svelte';
 	import NodeText from './NodeText.svelte';
 	import Notice from './Notice.svelte';
@@ -37,27 +39,34 @@
 <Dialog title="Add a machine" {onclose}>
 	{#if made}
 		<Secret label="Run on the new machine" text="kepler join {made.invitation}" />
-		<p>With the package installed, put <code>sudo</code> in front. The new machine must be able to reach {made.addresses.join(' or ')}.</p>
-		<ContainerInvitation invitation={made.invitation} members={earlierMachines} />
+		<p class="muted">Keep it private. If you installed the package, put <code>sudo</code> in front.</p>
 		<div role="status">
 			{#if newcomer?.state === 'running'}<Notice tone="good" text="{newcomer.id} has joined." />
 			{:else}<Notice tone="plain" text={newcomer ? `${newcomer.id} is joining…` : 'Waiting for a new machine…'} />{/if}
 		</div>
 		{#if !newcomer}
-			{#each made.forecast?.lines ?? [] as line (line)}<p><NodeText text={line} /></p>{/each}
-			{#if made.local_only}
-				<p class="hint">
-					This works only inside your network. For a machine elsewhere, forward the TCP and UDP ports of {live.me} on the router,
-					<NodeText text={publicNameAdvice(settingsSource(live.machines, live.me))} />, and invite again.
-				</p>
-			{/if}
-			<p class="hint">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>
+			{#if made.local_only}<p class="row muted"><Icon name="home" size={16} />Works at home only.</p>{/if}
+			<div>
+				<ContainerInvitation invitation={made.invitation} members={earlierMachines} />
+				<Details>
+					<p>The invitation works once, until {minute(made.expires)}. <code>kepler invite --revoke</code> ends it early.</p>
+					<p>The new machine must be able to reach {made.addresses.join(' or ')}.</p>
+					{#if made.local_only}
+						<p>
+							For a machine elsewhere, forward the TCP and UDP ports of {live.me} on the router,
+							<NodeText text={publicNameAdvice(settingsSource(live.machines, live.me))} />, and invite again.
+						</p>
+					{/if}
+					{#each made.forecast?.lines ?? [] as line (line)}<p><NodeText text={line} /></p>{/each}
+				</Details>
+			</div>
 		{/if}
 	{:else}
-		<p>Install KeplerFS on the new machine. One command with an invitation then makes it part of the cluster, also from behind a home router.</p>
-		<p class="notice tone-warn"><Icon name="warn" />Every machine can read and change all files. Invite only machines that you trust, and send the invitation privately.</p>
+		<p><GuideLink page="INSTALL" section="install-the-package" text="Install KeplerFS" /> on the new machine first.</p>
+		<p><strong>Every machine can read and change all files.</strong> Invite only one that you trust.</p>
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	{/if}
+	{#snippet help()}<GuideLink page="INSTALL" section="add-a-machine" text="Help" />{/snippet}
 	{#snippet actions()}
 		{#if !made}<button class="button" onclick={onclose}>Cancel</button>{/if}
 		<button data-first class="button primary" disabled={busy} onclick={made ? onclose : make}>{made ? 'Done' : busy ? 'Creating…' : 'Create invitation'}</button>

@@ -90,7 +90,7 @@
 			<dd>{key.last_used ? `${ago(key.last_used, live.now)} (${dateTime(key.last_used)})` : 'not yet'}</dd>
 			<dt>Made</dt>
 			<dd>{dateTime(key.created_at)} <span class="muted">by {list.maker(key)}</span></dd>
-			{#if !session.isMember || key.kind !== 'link'}
+			{#if !session.user || key.kind !== 'link'}
 				<dt>Id</dt>
 				<dd class="row"><code>{key.id}</code><Copy text={key.id} label="Copy the id" /></dd>
 			{/if}

@@ -42,7 +42,7 @@
 				<span role="rowheader" class="row">
 					<span class="sign" title={kind}><Icon name={key.is_device ? 'phone' : key.has_password ? 'lock' : SIGNS[key.kind]} /><span class="hidden">{kind}</span></span>
 					<span class="two">
-						<button class="link cut" onclick={() => onshow(key)}>{name}{key.is_device && key.id === session.me?.id ? ' (this device)' : ''}</button>
+						<button class="link cut" onclick={() => onshow(key)}><span translate="no">{name}</span>{key.is_device && key.id === session.me?.id ? ' (this device)' : ''}</button>
 						<span class="hint narrow">
 							<span class="cut">{first}{others.length ? `, ${others.length} more` : ''}</span>
 							{#if key.expires}<span class="number">{ended(key) ? end(key) : `until ${end(key)}`}</span>

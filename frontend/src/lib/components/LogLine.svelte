@@ -1,12 +1,14 @@
 <script lang="ts">
+	import { onMount } from 'svelte';
 	import { ago, clock, dateTime } from '$lib/format/format';
-	import { visible } from '$lib/format/names';
-	import { api } from '$lib/api';
-	import type { Entry } from '$lib/state/activity.svelte';
+	import { fileHref, folderHref, isFolder, visible } from '$lib/format/names';
+	import type { Line } from '$lib/format/log';
+	import { log } from '$lib/state/log.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
+	import Sentence from './Sentence.svelte';
 
-	const { entry, now, exact = false }: { entry: Entry; now: number; exact?: boolean } = $props();
-	const ICONS: Record<Entry['topic'], IconName> = {
+	const { entry, now, exact = false }: { entry: Line; now: number; exact?: boolean } = $props();
+	const ICONS: Record<Line['topic'], IconName> = {
 		membership: 'node',
 		writes: 'file',
 		repair: 'copy',
@@ -14,14 +16,18 @@
 		conflicts: 'conflict',
 		connection: 'link'
 	};
+
+	onMount(() => log.complete(entry));
 </script>
+
+{#snippet text()}<Sentence text={visible(entry.text)} names={entry.names.map(visible)} />{/snippet}
 
 <span class="line tone-{entry.tone}">
 	<span class="sign"><Icon name={ICONS[entry.topic]} size={16} /></span>
 	<span class="said break">
-		{#if entry.name !== undefined}<a href="/file/{api.encodeName(entry.name)}">{visible(entry.text)}</a>
-		{:else if entry.node !== undefined}<a href="/nodes/{encodeURIComponent(entry.node)}">{visible(entry.text)}</a>
-		{:else}{visible(entry.text)}{/if}
+		{#if entry.name !== undefined}<a href={isFolder(entry.name) ? folderHref(entry.name) : fileHref(entry.name)}>{@render text()}</a>
+		{:else if entry.node !== undefined}<a href="/nodes/{encodeURIComponent(entry.node)}">{@render text()}</a>
+		{:else}{@render text()}{/if}
 	</span>
 	<time class="muted number" datetime={new Date(entry.at).toISOString()} title={dateTime(entry.at)}>
 		{exact ? clock(entry.at) : ago(entry.at, now)}

@@ -23,21 +23,23 @@
 		label: string;
 		items: () => MenuItem[];
 		small?: boolean;
+		/** With an icon of its own, the button also shows its label. */
+		icon?: IconName;
 	}
-	const { label, items, small = true }: Props = $props();
+	const { label, items, small = true, icon }: Props = $props();
 	let open = $state(false);
 	let button: HTMLButtonElement | undefined = $state();
 </script>
 
 <button
 	bind:this={button}
-	class="button bare square"
+	class="button {icon ? 'compact' : 'bare square'}"
 	class:small
 	aria-haspopup="menu"
 	aria-expanded={open}
 	aria-label={label}
 	onclick={() => (open = !open)}
 >
-	<Icon name="more" />
+	<Icon name={icon ?? 'more'} />{#if icon}<span>{label}</span>{/if}
 </button>
 {#if open && button}<MenuPopup {label} items={items()} opener={button} onclose={() => (open = false)} />{/if}

@@ -73,18 +73,18 @@
 	}
 </script>
 
-<Dialog title="{verb} {names.length === 1 ? shortName(names[0] ?? '') : plural(names.length, 'entry', 'entries')} to…" {onclose}>
+<Dialog title="{verb} {names.length === 1 ? shortName(names[0] ?? '') : plural(names.length, 'entry', 'entries')} to…" subject={names.length === 1 ? shortName(names[0] ?? '') : ''} {onclose}>
 	<nav aria-label="Parent folders">
 		<ol class="row wrap">
 			<li><button class="link" onclick={() => (at = '')}>Files</button></li>
 			{#each crumbs(at) as crumb (crumb.prefix)}
-				<li><button class="link" aria-current={crumb.prefix === at ? 'location' : undefined} onclick={() => (at = crumb.prefix)}>{visible(crumb.label)}</button></li>
+				<li><button class="link" translate="no" aria-current={crumb.prefix === at ? 'location' : undefined} onclick={() => (at = crumb.prefix)}>{visible(crumb.label)}</button></li>
 			{/each}
 		</ol>
 	</nav>
 	<ul>
 		{#each folders.filter((name) => settings.shows(name, at)) as name (name)}
-			<li><button class="button bare" onclick={() => (at = name)}><Icon name="folder" /><span class="cut">{shortName(name)}</span></button></li>
+			<li><button class="button bare" onclick={() => (at = name)}><Icon name="folder" /><span class="cut" translate="no">{shortName(name)}</span></button></li>
 		{/each}
 	</ul>
 	<SystemFilesSwitch count={folders.filter((name) => isSystemFile(name, at)).length} noun="system folder" />

@@ -38,8 +38,7 @@
 	const wrong = $derived(isUnchanged ? null : refuse(chosen));
 	const consequences = $derived.by(() => {
 		if (verb !== 'Rename') return 'The copy starts without earlier versions.';
-		if (!isFolder) return 'Share links to it stop working. It keeps its earlier versions.';
-		return 'Share links into it stop working. Its files keep their earlier versions, but its trash and its earlier states stay under the old name.';
+		return isFolder ? 'Share links into it stop working, and its trash stays under the old name.' : 'Share links to it stop working.';
 	});
 	const id = $props.id();
 
@@ -71,7 +70,7 @@
 			<input data-first onfocus={select} class="input" bind:value spellcheck="false" autocomplete="off" aria-describedby="{id}-said" aria-invalid={!!wrong} />
 		</label>
 		<p id="{id}-said" class={wrong || error ? 'error' : 'hint'} role={error ? 'alert' : undefined}>
-			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : `Use slashes for subfolders, or start with one for a full path. ${consequences}`)}
+			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : consequences)}
 		</p>
 	</form>
 	{#snippet actions()}

@@ -1,14 +1,15 @@
 <!-- Makes a key for a device or a program, and shows its secret once. -->
 <script lang="ts">
 	import { api, type CreatedKey } from '$lib/api';
-	import { dateTime } from '$lib/format/format';
 	import type { Choice } from '$lib/format/grants';
 	import { rightsOf, rowProblem, toGrants, type PermissionRow } from '$lib/format/permissions';
 	import { keySnippets } from '$lib/format/snippets';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import Details from './Details.svelte';
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon from './Icon.svelte';
 	import PermissionRows from './PermissionRows.svelte';
 	import Secret from './Secret.svelte';
@@ -41,11 +42,12 @@
 
 <Dialog title={made ? `The key ${name.trim()}` : 'New key'} {onclose}>
 	{#if made}
-		<p class="notice tone-warn"><Icon name="warn" />Copy it now: the secret is shown only once.</p>
-		{#if made.id.startsWith('KPATHOME')}<p class="muted">It was made under the local name, so it works only from home.</p>{/if}
+		<p><strong>Copy it now:</strong> it is shown only once.</p>
+		{#if made.id.startsWith('KPATHOME')}<p class="muted">Works at home only.</p>{/if}
 		<Secret label="Key for the web UI" text="{made.id}.{made.secret ?? ''}" />
-		{#each keySnippets(session.programOrigin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
-		<p class="muted">{made.expires ? `It expires on ${dateTime(made.expires)}.` : 'It does not expire.'} The id and the secret are also the access key and the secret key of S3 clients.</p>
+		<Details label="For programs and S3 apps">
+			{#each keySnippets(session.programOrigin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
+		</Details>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
 			<label class="field">
@@ -57,6 +59,7 @@
 			{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		</form>
 	{/if}
+	{#snippet help()}<GuideLink page="ACCESS" section="create-a-key" text="Help" />{/snippet}
 	{#snippet actions()}
 		{#if made}
 			<button class="button primary" onclick={onclose}>Done</button>

@@ -59,23 +59,20 @@
 <!-- An unused code is listed nowhere, so it outlives the dialog only on request. -->
 <Dialog title={session.user ? 'Sign in another device' : 'Sign in a phone'} onclose={() => (isWaiting ? void cancel() : onclose())}>
 	{#if asksForOwner}
-		<p>Add the phone's owner as a person. They get a password and a folder of their own, and see only the folders that you share with them.</p>
-		<p class="muted">If the phone is yours, it can instead get a key for every file, including other people's.</p>
+		<p>Add the phone's owner as a person, with a folder of their own. Otherwise the phone gets every file, including other people's.</p>
 	{:else if isSignedIn}
 		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out, revoke it under {session.user ? 'Account' : 'Access'}.</p>
 	{:else if isWaiting}
-		<p>Scan this code with the phone's camera, or open the link on any other device.</p>
+		<p>Scan this with the phone's camera, or open the link there. <span class="number">Keep it private. It works once, for {duration(secondsLeft)}.</span></p>
 		<ScannableLink url={address} label="Sign-in link" />
-		<p class="muted number">It works once, for another {duration(secondsLeft)}. Keep it private until it is used.</p>
 	{:else}
 		<form id="{id}-form" class="grid" onsubmit={make}>
 			{#if made}<p class="notice tone-warn" role="status"><Icon name="wait" />The code has expired. Create a new one.</p>{/if}
-			<p>The device scans a code or opens a link. You can revoke its access if it is lost.</p>
 			<label class="field"><span>Name of the device</span><input data-first class="input" bind:value={name} maxlength="100" required autocomplete="off" /></label>
 			{#if session.user}
 				<p class="muted">It is signed in as {session.user.name}, and may do all that you may.</p>
 			{:else}
-				{#if managesKeys(own)}<label class="choice"><input type="checkbox" bind:checked={manages} />It may also create share links and keys, and do all else that I may</label>{/if}
+				{#if managesKeys(own)}<label class="choice"><input type="checkbox" bind:checked={manages} />It may also manage everything that I may</label>{/if}
 				<ul class="muted" aria-label="Permissions">{#each describe(grants) as line (line)}<li>{line}</li>{/each}</ul>
 			{/if}
 		</form>

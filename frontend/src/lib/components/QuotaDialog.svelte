@@ -44,7 +44,7 @@
 	}
 </script>
 
-<Dialog title="Quota of {shortName(folder)}" {onclose}>
+<Dialog title="Quota of {shortName(folder)}" subject={shortName(folder)} {onclose}>
 	<form id="{id}-form" onsubmit={submit} class="grid">
 		<div class="row">
 			<label class="field">

@@ -17,7 +17,7 @@
 
 <div class="hint number" data-testid="quota">
 	<progress max="1" value={shareOf(quota.used)} aria-label="Used of {visible(quota.folder)}"></progress>
-	<p class="break" class:full={shareOf(quota.used) >= NEARLY_FULL}>{bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used in {visible(quota.folder)}</p>
+	<p class="break" class:full={shareOf(quota.used) >= NEARLY_FULL}>{bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used in <span translate="no">{visible(quota.folder)}</span></p>
 	{#if quota.history && session.seesHistory}
 		<progress max="1" value={shareOf(quota.history)} aria-label="Trash and earlier versions of {visible(quota.folder)}"></progress>
 		<p class="muted" class:full={blocksUploads}>

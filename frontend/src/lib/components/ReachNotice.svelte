@@ -1,8 +1,11 @@
-<!-- Warns that a URL cannot be opened from the internet. -->
+<!-- Says that a URL cannot be opened from the internet. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { hasLocalName, reachOf } from '$lib/format/links';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
+	import Details from './Details.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon from './Icon.svelte';
 
 	const { url }: { url: string } = $props();
@@ -14,17 +17,18 @@
 </script>
 
 {#if reach !== 'internet'}
-	<div class="notice tone-warn" data-testid="reach">
-		<Icon name="warn" />
-		<p>
-			This address works only {reach === 'home' ? 'at home, in the same network' : 'on this machine'}.
-			{#if hasLocalName(url)}So do the sign-ins and app keys that are made for it.{/if}
-			{#if !session.operates}The administrator can set up one that works everywhere.
-			{:else if reach === 'home'}For one that works everywhere, turn on HTTPS under Settings.
-			{:else}For other devices, set <code>HTTP_BIND_ADDR</code> or <code>PUBLIC_URL</code> on the node.{/if}
-		</p>
-	</div>
+	<p class="row muted" data-testid="reach">
+		<Icon name="home" size={16} />
+		<span>
+			Works {reach === 'home' ? 'at home' : 'on this machine'} only.
+			{#if session.operates && reach === 'home'}<a href={OWNER_PAGES.https} target="_blank">Share outside</a>
+			{:else if session.operates}<GuideLink page="INSTALL" section="open-the-web-ui" text="Reach it from other devices" />{/if}
+		</span>
+	</p>
 {/if}
 {#if numericOrigin}
-	<p class="muted break" data-testid="numeric">If a device does not find that name, use the address of one machine: {url.replace(/^http:\/\/[^/]+/, numericOrigin)}</p>
+	<Details label="If it does not open">
+		<p data-testid="numeric">Use the address of one machine: {url.replace(/^http:\/\/[^/]+/, numericOrigin)}</p>
+		<p class="muted">The sign-ins and app keys that are made for the local name also work at home only.</p>
+	</Details>
 {/if}

@@ -12,6 +12,7 @@
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
+	import { sharing } from '$lib/state/sharing.svelte';
 	import FileActions from './FileActions.svelte';
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
@@ -21,6 +22,7 @@
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import RowGestures from './RowGestures.svelte';
 	import RowShortcuts from './RowShortcuts.svelte';
+	import Sentence from './Sentence.svelte';
 	import SystemFilesSwitch from './SystemFilesSwitch.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
@@ -39,6 +41,7 @@
 	let actions: FileActions | undefined = $state();
 
 	$effect(() => remote.poll(REFRESH_MS));
+	$effect(() => sharing.follow(''));
 
 	function describe(recent: RecentFile): string {
 		const author = isOwn(recent) ? 'you' : recent.saved_by;
@@ -69,12 +72,13 @@
 					{#snippet row(recent)}
 						{@const { file, saved_at } = recent}
 						{@const label = shortName(file.name)}
+					{@const place = visible(folder(file.name).slice(0, -1))}
 						<div role="listitem" class="row line" data-row={file.name}>
 							<span class="icon"><FileIcon name={file.name} contentType={file.content_type} size={26} /><Thumbnail {file} /></span>
 							<span class="texts">
 								<a data-opens href={fileHref(file.name)} title={visible(file.name)} aria-label={label} onclick={(event) => open(event, file)}><FileName {label} /></a>
 								<time class="hint number" datetime={saved_at} title={minute(saved_at)}>{ago(saved_at, live.now)}</time>
-								<span class="hint cut">{describe(recent)} in {visible(folder(file.name).slice(0, -1)) || 'Files'}</span>
+								<span class="hint cut"><Sentence text="{describe(recent)} in {place || 'Files'}" names={[place]} /></span>
 							</span>
 							<Menu label="Actions for {label}" items={() => items(file)} />
 						</div>

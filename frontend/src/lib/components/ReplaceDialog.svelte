@@ -24,11 +24,11 @@
 
 <Dialog title={names.length === 1 ? `This ${what} exists already` : `${plural(names.length, what)} exist already`} {onclose}>
 	<ul>
-		{#each names.slice(0, 8) as name, index (index)}<li class="break">{visible(name)}</li>{/each}
+		{#each names.slice(0, 8) as name, index (index)}<li class="break" translate="no">{visible(name)}</li>{/each}
 		{#if names.length > 8}<li class="muted">and {count(names.length - 8)} more</li>{/if}
 	</ul>
 	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}
-	{#if folders < names.length}<p class="muted">Replacing writes a new version over each file. The old version is listed on the file's page for as long as it is kept.</p>{/if}
+	{#if folders < names.length}<p class="muted">A replaced file stays under Versions, for as long as history is kept.</p>{/if}
 	{#if hasMore}<label class="choice"><input type="checkbox" bind:checked={includesLater} />Also replace existing files found later in this upload</label>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>

@@ -44,7 +44,7 @@
 	}
 </script>
 
-<Dialog title="Download {visible(filename)}" {onclose}>
+<Dialog title="Download {visible(filename)}" subject={visible(filename)} {onclose}>
 	{#if shareable.loading}
 		<p class="number">Loading… {bytes(received, settings.units)}</p>
 	{:else}

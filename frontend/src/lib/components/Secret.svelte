@@ -7,7 +7,7 @@
 
 <div class="secret">
 	<header><h3>{label}</h3><Copy {text} label="Copy {label}" shown="Copy" /></header>
-	<pre>{text}</pre>
+	<pre translate="no">{text}</pre>
 </div>
 
 <style>

@@ -18,7 +18,7 @@
 
 {#if source === 'environment'}
 	<Secret label="Set in the environment of {machine}" {text} />
-	<p class="hint">Then restart its node, or recreate its container{addsFolder ? ' with the folder as a volume' : ''}.</p>
+	<p class="hint">Then restart KeplerFS there, or recreate its container{addsFolder ? ' with the folder as a volume' : ''}.</p>
 {:else}
 	<Secret label="Run on {machine}" {text} />
 	<p class="hint">

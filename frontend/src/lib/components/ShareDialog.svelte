@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type KeyInfo } from '$lib/api';
-	import { dateTime, plural } from '$lib/format/format';
+	import { day, plural } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
 	import { linkAddress } from '$lib/format/links';
 	import { commonFolder, isFolder, shortName } from '$lib/format/names';
@@ -13,6 +13,7 @@
 	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
+	import GuideLink from './GuideLink.svelte';
 	import Icon from './Icon.svelte';
 	import SharePermissionHint from './people/SharePermissionHint.svelte';
 	import ReachNotice from './ReachNotice.svelte';
@@ -73,20 +74,18 @@
 	const focus = (element: HTMLElement) => element.focus();
 </script>
 
-<Dialog title="Share {title}" {onclose}>
+<Dialog title="Share {title}" subject={isSelection ? '' : title} {onclose}>
 	{#if made}
 		{@const { expires } = made}
 		<label class="field">
-			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it without signing in</span>
+			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
-		<ReachNotice url={address} />
 		<p class="muted">
-			{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'}
-			{#if isSelection}Anything that you rename, move or delete drops out of it.
-			{:else}It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}.{/if}
-			You can show, extend or revoke it under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.
+			{expires ? `It works until ${day(Date.parse(expires))}.` : 'It does not expire.'}
+			{isSelection ? 'Items that you move, rename or delete drop out.' : 'Moving, renaming or deleting ends it.'}
 		</p>
+		<ReachNotice url={address} />
 	{:else if !isAllowed && names.every((one) => session.may('share', one))}
 		<p>One link cannot cover items from these different folders. Copy them into one folder, or share each by itself.</p>
 	{:else if !isAllowed}
@@ -115,6 +114,7 @@
 			{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		</form>
 	{/if}
+	{#snippet help()}<GuideLink page="WEB" section="share" text="Help" />{/snippet}
 	{#snippet actions()}
 		{#if made}
 			<button class="button" onclick={onclose}>Close</button>

@@ -36,7 +36,7 @@
 
 <header class="top">
 	<div class="what">
-		<h1 class="break">{shortName(name)}</h1>
+		<h1 class="break" translate="no">{shortName(name)}</h1>
 		<p class="muted number" data-testid="size">{#if head}{bytes(head.size, settings.units)}, <FileDate {name} size={head.size} contentType={head.contentType} fallback={day(date)} />{:else}&nbsp;{/if}</p>
 	</div>
 	{#if head}<button class="button primary large" onclick={() => void download(name)}><Icon name="download" />Download</button>{/if}

@@ -48,7 +48,7 @@
 <svelte:head><title>{title}</title></svelte:head>
 
 <header class="top">
-	<h1 class="break">{title}</h1>
+	<h1 class="break" translate="no">{title}</h1>
 	{#if !folder.isEmpty}<button class="button primary" onclick={() => void downloadArchive(prefix)}><Icon name="download" />Download all</button>{/if}
 </header>
 

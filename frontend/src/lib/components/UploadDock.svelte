@@ -41,7 +41,7 @@
 			case 'sending':
 				return `${bytes(item.sent, settings.units)} of ${bytes(item.file.size, settings.units)}, ${rate(item.rate, settings.units)}, ${timeLeft(item.file.size - item.sent, item.rate)}`;
 			case 'finishing':
-				return session.isMember ? 'Almost done' : 'Sent; waiting for the replicas';
+				return 'Almost done';
 			case 'taken':
 				return 'A file with this name already exists';
 			case 'kept':
@@ -50,7 +50,7 @@
 				return 'Already there; not uploaded again';
 			case 'done': {
 				const r = item.receipt?.replicas;
-				const copies = r && !session.isMember ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} durable` : 'stored';
+				const copies = r && !session.user ? `${r.acked} of ${plural(r.wanted, 'copy', 'copies')} stored` : 'stored';
 				return `${item.skipped ? 'Already stored; not uploaded again' : bytes(item.file.size, settings.units)}, ${copies}`;
 			}
 			case 'failed':
@@ -116,13 +116,13 @@
 						<div class="item" role="listitem" data-state={item.state} data-name={item.name}>
 							<span class="tone-{ICONS[item.state][1]} sign"><Icon name={ICONS[item.state][0]} /></span>
 							<div class="what">
-								<p class="cut" title={visible(item.name)}>{visible(base(item.name))}</p>
+								<p class="cut" translate="no" title={visible(item.name)}>{visible(base(item.name))}</p>
 								<p class="hint cut number" class:error={item.state === 'failed'} title={said(item)}>{said(item)}</p>
 								{#if item.state === 'sending' || item.state === 'finishing'}
 									<progress max={item.file.size || 1} value={item.sent} aria-label="Progress of {visible(base(item.name))}"></progress>
 								{/if}
 							</div>
-							{#if item.receipt && !session.isMember}
+							{#if item.receipt && !session.user}
 								<button class="button bare small" onclick={() => (receiptOf = item)}>Receipt</button>
 							{:else if item.state === 'failed' || item.state === 'cancelled'}
 								<button class="button bare square small" aria-label="Try {visible(base(item.name))} again" onclick={() => uploads.retry(item)}

@@ -1,5 +1,6 @@
 <!-- Ways in: buttons that pick, and a page that takes what is dropped. -->
 <script lang="ts">
+	import { DURABILITIES } from '$lib/format/durability';
 	import { visible } from '$lib/format/names';
 	import { dropRefusal, folderUnder } from '$lib/state/drag';
 	import { isKeyTaken } from '$lib/state/rows';
@@ -7,13 +8,18 @@
 	import FileDrops from './FileDrops.svelte';
 	import FilePicker from './FilePicker.svelte';
 	import Icon from './Icon.svelte';
+	import Menu, { type MenuItem } from './Menu.svelte';
 
-	const { prefix }: { prefix: string } = $props();
+	/** `newItems` start the menu New. */
+	const { prefix, newItems }: { prefix: string; newItems: MenuItem[] } = $props();
 
 	let over = $state(false);
 	let target = $derived(prefix);
 	let files: FilePicker | undefined = $state();
 	let folders: FilePicker | undefined = $state();
+
+	/** Phones have no folders to pick. */
+	const items = (): MenuItem[] => [...newItems, { label: 'Upload folder', icon: 'upload', may: matchMedia('(min-width: 761px)').matches, run: () => folders?.open() }];
 
 	function shortcut(event: KeyboardEvent) {
 		if (isKeyTaken(event) || event.ctrlKey || event.metaKey || event.altKey) return;
@@ -24,10 +30,9 @@
 <svelte:window onkeydown={shortcut} ondragover={(event) => (target = folderUnder(event) ?? prefix)} />
 <FileDrops {prefix} bind:over />
 
-<!-- Phones have no folders to pick. -->
-<button class="button wide-only" onclick={() => folders?.open()}><Icon name="folder" />Upload folder</button>
+<span class:wide-only={!newItems.some(({ may }) => may)}><Menu label="New" icon="plus" small={false} {items} /></span>
 <button class="button primary" aria-label="Upload files" onclick={() => files?.open()}><Icon name="upload" /><span>Upload <span class="wide-only">files</span></span></button>
-{#if settings.durability !== 'quorum'}<a class="badge tone-plain wide-only" href="/settings"><Icon name="shield" size={14} />Durability: {settings.durability}</a>{/if}
+{#if settings.durability !== 'quorum'}<a class="badge tone-plain wide-only" href="/settings"><Icon name="shield" size={14} />Uploads: {DURABILITIES[settings.durability].label}</a>{/if}
 <FilePicker bind:this={files} {prefix} />
 <FilePicker bind:this={folders} {prefix} folder />
 

@@ -7,7 +7,6 @@
 import type { ClusterEvent, Recent } from '$lib/api';
 import { isKnown } from '$lib/api/events';
 import { bytes, plural } from '$lib/format/format';
-import { nodeOf } from '$lib/format/names';
 import type { Sample } from '$lib/ring/chart';
 import { load, save } from './stored';
 
@@ -29,6 +28,16 @@ export interface Entry {
 	/** What it is about, for a link. */
 	node?: string;
 	name?: string;
+	write?: Write;
+}
+
+/** A save or a deletion. */
+export interface Write {
+	name: string;
+	isDeletion: boolean;
+	caller?: string | null;
+	/** By the writing node's clock. */
+	createdAt?: string | null;
 }
 
 export interface Measured {
@@ -48,8 +57,6 @@ const SAME_MS = 5_000;
 const SAME_ELSEWHERE_MS = 30_000;
 /** What every member sees for itself. */
 const SHARED = new Set<ClusterEvent['type']>(['written', 'member', 'roster', 'health', 'conflict', 'leaving']);
-/** Who did it, unless that is whoever owns the cluster. */
-const doer = (by?: string | null): string => (!by || by === 'root' ? '' : ` by ${by}`);
 
 /** Frames of a graph, in milliseconds. */
 const SPANS = [120_000, 300_000, 600_000, 1_800_000];
@@ -61,8 +68,8 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 		case 'member': {
 			const said = {
 				joining: ['info', 'is joining'],
-				alive: ['good', 'is alive'],
-				suspect: ['warn', 'does not answer and is suspected'],
+				alive: ['good', 'is running'],
+				suspect: ['warn', 'does not answer'],
 				dead: ['bad', 'is down'],
 				leaving: ['info', 'is leaving'],
 				left: ['plain', 'has left']
@@ -74,7 +81,8 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'membership',
 				tone: 'info',
-				text: `Roster ${event.number} was agreed on: ${event.members.join(', ')}`
+				text: `The machines are now ${event.members.join(', ')}`,
+				what: `roster ${event.number}`
 			};
 		case 'ready':
 			return event.ready
@@ -84,7 +92,8 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'writes',
 				tone: 'plain',
-				text: `${event.deleted ? 'Deleted' : 'Stored'} ${event.name} through ${nodeOf(event.version)}${doer(event.by)}`,
+				text: `${event.deleted ? 'Deleted' : 'Saved'} ${event.name}`,
+				write: { name: event.name, isDeletion: event.deleted, caller: event.by, createdAt: event.created_at },
 				what: event.version,
 				...(event.deleted ? {} : { name: event.name })
 			};
@@ -92,7 +101,7 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'repair',
 				tone: 'good',
-				text: `${event.node} was given ${plural(event.chunks, 'copy', 'copies')} it was owed`,
+				text: `${event.node} got ${plural(event.chunks, 'copy', 'copies')} that it had missed`,
 				node: event.node
 			};
 		case 'repair_started':
@@ -101,7 +110,7 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'repair',
 				tone: 'info',
-				text: `Bringing ${plural(event.chunks, 'chunk')} to ${event.node}`,
+				text: `Copying ${plural(event.chunks, 'piece')} to ${event.node}`,
 				node: event.node
 			};
 		case 'repaired':
@@ -109,14 +118,14 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'repair',
 				tone: 'good',
-				text: `Brought ${plural(event.chunks, 'chunk')} (${bytes(event.bytes)}) to ${event.node}`,
+				text: `Copied ${plural(event.chunks, 'piece')} (${bytes(event.bytes)}) to ${event.node}`,
 				node: event.node
 			};
 		case 'moved':
 			return {
 				topic: 'repair',
 				tone: 'plain',
-				text: `A chunk of ${bytes(event.bytes)} went from ${event.from} to ${event.to}`,
+				text: `A piece of ${bytes(event.bytes)} went from ${event.from} to ${event.to}`,
 				fine: true,
 				node: event.to
 			};
@@ -124,42 +133,42 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			return {
 				topic: 'repair',
 				tone: 'plain',
-				text: `Removed ${plural(event.chunks, 'surplus copy', 'surplus copies')} ${here}: the owners have theirs`
+				text: `Removed ${plural(event.chunks, 'spare copy', 'spare copies')} ${here}`
 			};
 		case 'collected':
 			return {
 				topic: 'repair',
 				tone: 'plain',
-				text: `Collected ${plural(event.chunks, 'chunk')} (${bytes(event.bytes)}) of deleted files ${here}`
+				text: `Freed ${bytes(event.bytes)} of deleted files ${here}`
 			};
 		case 'leaving':
 			return {
 				topic: 'membership',
 				tone: 'info',
-				text: `${event.node} is draining: ${plural(event.left_chunks, 'chunk')} left to hand off`,
+				text: `${event.node} is leaving: ${plural(event.left_chunks, 'piece')} left to hand off`,
 				node: event.node
 			};
 		case 'quarantined':
-			return { topic: 'scrub', tone: 'bad', text: `A corrupt chunk was quarantined ${here}: ${event.cid}` };
+			return { topic: 'scrub', tone: 'bad', text: `A damaged piece of a file was set aside ${here}`, what: `${event.cid} ${here}` };
 		case 'scrubbed':
 			return event.bad > 0
 				? {
 						topic: 'scrub',
 						tone: 'bad',
-						text: `Scrub ended ${here}: ${event.bad} of ${plural(event.checked, 'chunk')} failed`
+						text: `Disk check ended ${here}: ${event.bad} of ${plural(event.checked, 'piece')} failed`
 					}
-				: { topic: 'scrub', tone: 'good', text: `Scrub ended ${here}: ${plural(event.checked, 'chunk')} intact` };
+				: { topic: 'scrub', tone: 'good', text: `Disk check ended ${here}: ${plural(event.checked, 'piece')} intact` };
 		case 'conflict':
-			return { topic: 'conflicts', tone: 'warn', text: `${event.name} has concurrent versions`, name: event.name };
+			return { topic: 'conflicts', tone: 'warn', text: `${event.name} was changed in two places at once`, name: event.name };
 		case 'health': {
 			const words = {
 				ok: ['good', 'healthy'],
-				degraded: ['warn', 'degraded'],
+				degraded: ['warn', 'not fully healthy'],
 				'at-risk': ['bad', 'at risk'],
 				unavailable: ['bad', 'partly unavailable']
 			} as const;
 			const [tone, word] = words[event.status];
-			return { topic: 'repair', tone, text: `The cluster is ${word}` };
+			return { topic: 'repair', tone, text: `Your storage is ${word}` };
 		}
 		case 'lagged':
 			return {

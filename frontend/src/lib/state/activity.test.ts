@@ -24,7 +24,7 @@ describe('the past that the members tell', () => {
 		activity.remember(
 			past({ events: [event('b', 60, 1, dead), event('a', 59, 1, dead), event('b', 50, 2, stored()), event('a', 49, 2, stored()), event('a', 48, 3, stored('b.00.2')), event('b', 30, 3, { type: 'ready', ready: true })] })
 		);
-		expect(texts()).toEqual(['c is down', 'Stored x through b', 'Stored x through b', 'b is ready']);
+		expect(texts()).toEqual(['c is down', 'Saved x', 'Saved x', 'b is ready']);
 	});
 
 	it('is told again without a double, and a member that dies twice dies twice', () => {
@@ -42,7 +42,7 @@ describe('the past that the members tell', () => {
 		activity.record(dead);
 		vi.advanceTimersByTime(100);
 		activity.remember(past({ events: [event('a', 300, 1, stored('a.00.7')), event('a', 1, 2, stored()), event('b', 0, 2, stored()), event('a', 0, 3, dead), event('b', 2, 3, dead)] }));
-		expect(texts()).toEqual(['Stored x through a', 'Stored x through b', 'c is down']);
+		expect(texts()).toEqual(['Saved x', 'Saved x', 'c is down']);
 		expect(activity.entries[0]?.at).toBe(NOW - 300_000);
 		expect(new Set(activity.entries.map((e) => e.id)).size).toBe(3);
 	});

@@ -33,6 +33,11 @@ class Authors {
 		}
 	}
 
+	/** Empty for a key without a name, and undefined until it has been looked up. */
+	nameOf(id: string): string | undefined {
+		return this.#names.get(id);
+	}
+
 	/** ` by Anna`, with its leading space. It is empty for an unknown caller, and for the API token's own writes. */
 	by(id: string | null | undefined): string {
 		if (!id) return '';

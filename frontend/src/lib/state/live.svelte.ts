@@ -169,7 +169,7 @@ class Live {
 						wait = RETRY_FIRST_MS;
 						if (this.lostAt !== null) {
 							this.reconnections++;
-							activity.note({ topic: 'connection', tone: 'good', text: 'Connected to the node again' });
+							activity.note({ topic: 'connection', tone: 'good', text: 'Connected again' });
 						}
 						this.link = 'live';
 						this.lostAt = null;
@@ -199,7 +199,7 @@ class Live {
 		identity.doubt();
 		if (this.lostAt === null) {
 			this.lostAt = Date.now();
-			activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });
+			activity.note({ topic: 'connection', tone: 'bad', text: 'The connection was lost' });
 		}
 		this.link = 'lost';
 		this.summary = null;

@@ -28,7 +28,8 @@ const SCREENS = {
 	recent: { label: 'Recent', icon: 'wait' },
 	links: { label: 'Links', icon: 'link' },
 	trash: { label: 'Trash', icon: 'trash' },
-	account: { label: 'Account', icon: 'person' }
+	account: { label: 'Account', icon: 'person' },
+	manage: { label: 'Manage', icon: 'settings' }
 } as const;
 type Screen = keyof typeof SCREENS;
 
@@ -45,16 +46,31 @@ export const OWNER_PAGES = {
 	tasks: '/cluster/tasks'
 };
 
-const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
 const MEMBER_TABS: Screen[] = ['files', 'recent', 'links', 'trash', 'connect', 'account'];
+const OPERATOR_TABS: Screen[] = [...MEMBER_TABS, 'manage'];
+/** The screens behind the tab Manage. */
+const MANAGE_TABS: Screen[] = ['', 'people', 'cluster', 'activity', 'access', 'settings'];
 const KEY_TABS: Screen[] = ['files', '', 'access', 'connect', 'settings'];
 
 /** The navigation at `url`. It is empty until the node has said who the caller is. */
 export function tabsFor(caller: Caller, url: URL): Tab[] {
 	if (!caller.me) return [];
 	const screens = caller.isMember ? MEMBER_TABS : caller.operates ? OPERATOR_TABS : KEY_TABS;
-	const current = screens.find((screen) => (screen === 'trash' || screen === 'recent') && url.searchParams.has(screen)) ?? screenOf(url);
-	const hrefs: Partial<Record<Screen, string>> = { files: folderHref(caller.home), recent: RECENT_HREF, trash: trashHref('') };
+	const filter = screens.find((screen) => (screen === 'trash' || screen === 'recent') && url.searchParams.has(screen));
+	return toTabs(caller, screens, isManaging(caller, url) ? 'manage' : (filter ?? screenOf(url)));
+}
+
+/** The second level of the navigation. It is empty outside of Manage. */
+export function manageTabsFor(caller: Caller, url: URL): Tab[] {
+	return isManaging(caller, url) ? toTabs(caller, MANAGE_TABS, screenOf(url)) : [];
+}
+
+function isManaging(caller: Caller, url: URL): boolean {
+	return caller.me !== null && caller.operates && MANAGE_TABS.some((screen) => screen === screenOf(url));
+}
+
+function toTabs(caller: Caller, screens: Screen[], current: string): Tab[] {
+	const hrefs: Partial<Record<Screen, string>> = { files: folderHref(caller.home), recent: RECENT_HREF, trash: trashHref(''), manage: '/' };
 	const hrefOf = (screen: Screen) => hrefs[screen] ?? `/${screen}`;
 	return screens.filter((screen) => isOffered(caller, screen)).map((screen) => ({ ...SCREENS[screen], href: hrefOf(screen), isCurrent: screen === current }));
 }
@@ -84,7 +100,7 @@ function isOffered(caller: Caller, screen: string): boolean {
 			return caller.me !== null && (caller.managesKeys || (caller.signsInDevices && !caller.isMember));
 		case 'links':
 		case 'account':
-			return caller.user !== null;
+			return caller.user !== null || (caller.me !== null && caller.operates);
 		default:
 			return true;
 	}

@@ -1,4 +1,5 @@
 /** Which folders have other members, and which files and folders have a link. */
+import { untrack } from 'svelte';
 import { api, type FolderAccess, type KeyInfo } from '$lib/api';
 import { sharedBy } from '$lib/format/grants';
 import { KeyList } from './keys.svelte';
@@ -27,6 +28,7 @@ class Sharing {
 	#prefix = '';
 	readonly #folders = new Remote(api.sharing.folders);
 	readonly #linked = new Remote((signal) => readLinked(this.#prefix, signal));
+	readonly #caller = $derived(session.me?.id);
 	readonly folders: FolderAccess[] = $derived(this.#folders.value ?? []);
 
 	constructor() {
@@ -47,6 +49,11 @@ class Sharing {
 		this.#prefix = prefix;
 		this.loadFolders();
 		if (session.me && session.shares) void this.#linked.load();
+	}
+
+	/** For `$effect`: loads once the caller is known, and again for another caller. */
+	follow(prefix: string): void {
+		if (this.#caller) untrack(() => this.load(prefix));
 	}
 
 	/** The other users of a folder that is itself shared. Empty for a folder that only lies in a shared one. */

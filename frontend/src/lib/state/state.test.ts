@@ -90,11 +90,9 @@ describe('an upload', () => {
 });
 
 describe('every event', () => {
-	it('says which key did it, and nothing where that is the owner', () => {
-		const written = { type: 'written', name: 'f', version: 'a.00.1', deleted: false } as const;
-		for (const [by, said] of [[undefined, ''], ['root', ''], ['KPABC', ' by KPABC']] as const) {
-			expect(words({ ...written, by } as never)?.text).toBe(`Stored f through a${said}`);
-		}
+	it('keeps a key\'s id out of the text, for the log to look up', () => {
+		const written = { type: 'written', name: 'f', version: 'a.00.1', deleted: false, by: 'KPABC' } as const;
+		expect(words(written)).toMatchObject({ text: 'Saved f', write: { caller: 'KPABC' } });
 	});
 
 	it('has words', () => {

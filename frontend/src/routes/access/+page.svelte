@@ -1,6 +1,7 @@
 <!-- The keys of devices and programs, and share links. -->
 <script lang="ts">
 	import EndedLinks from '$lib/components/EndedLinks.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import NewKeyDialog from '$lib/components/NewKeyDialog.svelte';
@@ -19,10 +20,11 @@
 <div class="page">
 	<header class="top">
 		<h1>Access</h1>
+		<GuideLink page="ACCESS" text="Help" />
 		{#if session.signsInDevices}<button class="button" onclick={() => (signingIn = true)}><Icon name="phone" />Sign in a phone</button>{/if}
 		{#if session.managesKeys}<button class="button primary" onclick={() => (making = true)}><Icon name="plus" />New key</button>{/if}
 	</header>
-	<p class="muted intro">Keys give devices and <a href="/connect">programs</a> access. {#if session.shares}To create a link, use <strong>Share…</strong> on a file or folder.{:else}Your key may not create share links or other keys; an administrator can give you one that may.{/if} Each has only the permissions listed here.</p>
+	<p class="muted intro">Keys give devices and <a href="/connect">programs</a> access. {#if !session.shares}Your key may not create links or other keys.{/if}</p>
 
 	<SyncList />
 

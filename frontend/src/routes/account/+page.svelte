@@ -3,9 +3,11 @@
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
 	import AppKeyDialog from '$lib/components/account/AppKeyDialog.svelte';
+	import KeySession from '$lib/components/account/KeySession.svelte';
 	import PasswordDialog from '$lib/components/account/PasswordDialog.svelte';
 	import SecondFactor from '$lib/components/account/SecondFactor.svelte';
 	import Appearance from '$lib/components/Appearance.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
@@ -41,31 +43,36 @@
 <div class="page">
 	<header class="top">
 		<h1>Account</h1>
-		<SignOutButton onsignout={signOut} />
+		<GuideLink page="WEB" text="Help" />
+		{#if session.user}<SignOutButton onsignout={signOut} />{/if}
 	</header>
 
+	{#if session.user}
+		<section class="card">
+			<header><h2 class="cut" translate="no">{name}</h2><button class="button small" onclick={() => (dialog = 'password')}>Change password</button></header>
+			{#each quotas.above(session.startFolder) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
+			<ul class="body muted break" aria-label="Permissions">{#each describe(session.me?.grants ?? []) as line (line)}<li>{line}</li>{/each}</ul>
+		</section>
+
+		<SecondFactor user={name} />
+
+		<section class="card">
+			<header><h2>Devices and apps</h2><a href="/connect">How to connect</a></header>
+			<KeyManager {list}>{#snippet empty()}<strong>No devices</strong>{/snippet}</KeyManager>
+			<div class="body row wrap">
+				<button class="button" onclick={() => (dialog = 'device')}><Icon name="phone" />Sign in another device</button>
+				<button class="button" onclick={() => (dialog = 'app')}><Icon name="key" />Connect an app</button>
+				<button class="button" onclick={() => (dialog = 'sign-out')}><Icon name="lock" />Sign out everywhere else…</button>
+			</div>
+		</section>
+
+		<SyncList user={name} />
+	{:else}
+		<KeySession />
+	{/if}
+
 	<section class="card">
-		<header><h2 class="cut">{name}</h2><button class="button small" onclick={() => (dialog = 'password')}>Change password</button></header>
-		{#each quotas.above(session.startFolder) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
-		<ul class="body muted break" aria-label="Permissions">{#each describe(session.me?.grants ?? []) as line (line)}<li>{line}</li>{/each}</ul>
-	</section>
-
-	{#if name}<SecondFactor user={name} />{/if}
-
-	<section class="card">
-		<header><h2>Devices and apps</h2><a href="/connect">How to connect</a></header>
-		<KeyManager {list}>{#snippet empty()}<strong>No devices</strong>{/snippet}</KeyManager>
-		<div class="body row wrap">
-			<button class="button" onclick={() => (dialog = 'device')}><Icon name="phone" />Sign in another device</button>
-			<button class="button" onclick={() => (dialog = 'app')}><Icon name="key" />Connect an app</button>
-			<button class="button" onclick={() => (dialog = 'sign-out')}><Icon name="lock" />Sign out everywhere else…</button>
-		</div>
-	</section>
-
-	<SyncList user={name} />
-
-	<section class="card">
-		<header><h2>This browser</h2></header>
+		<header><h2>This browser</h2><GuideLink page="WEB-UI" section="keyboard" text="Keyboard shortcuts" /></header>
 		<div class="body grid"><Appearance /></div>
 	</section>
 </div>

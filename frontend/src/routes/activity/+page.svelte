@@ -1,30 +1,39 @@
 <script lang="ts">
+	import { untrack } from 'svelte';
+	import { MediaQuery } from 'svelte/reactivity';
 	import Chart from '$lib/components/Chart.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import LogLine from '$lib/components/LogLine.svelte';
 	import VirtualList from '$lib/components/VirtualList.svelte';
 	import { count, plural, rate } from '$lib/format/format';
 	import { activity, type Topic } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { log } from '$lib/state/log.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 
 	const TOPICS: { topic: Topic; label: string }[] = [
-		{ topic: 'membership', label: 'Membership' },
-		{ topic: 'writes', label: 'Writes' },
-		{ topic: 'repair', label: 'Repair and moves' },
-		{ topic: 'scrub', label: 'Scrub' },
+		{ topic: 'membership', label: 'Machines' },
+		{ topic: 'writes', label: 'Files' },
+		{ topic: 'repair', label: 'Repair' },
+		{ topic: 'scrub', label: 'Disk checks' },
 		{ topic: 'conflicts', label: 'Conflicts' },
 		{ topic: 'connection', label: 'Connection' }
 	];
+	const narrow = new MediaQuery('max-width: 760px');
 	let off = $state.raw(new Set<Topic>());
 	let words = $state('');
 	let paused = $state.raw<number | null>(null);
 
 	const shown = $derived.by(() => {
 		const wanted = words.trim().toLowerCase();
-		return activity.entries
+		return log.lines
 			.filter((e) => !off.has(e.topic) && (paused === null || e.id <= paused) && (wanted === '' || e.text.toLowerCase().includes(wanted)))
 			.reverse();
+	});
+	// The search needs the authors of the lines that are out of sight too.
+	$effect(() => {
+		if (words !== '') for (const { write } of activity.entries) untrack(() => log.learnCaller(write?.caller));
 	});
 	const span = $derived(activity.span(live.now));
 	const waiting = $derived(paused === null ? 0 : activity.entries.filter((e) => e.id > (paused ?? 0)).length);
@@ -41,42 +50,11 @@
 <svelte:head><title>Activity · KeplerFS</title></svelte:head>
 
 <div class="page">
-	<header class="top"><h1>Activity</h1></header>
+	<header class="top"><h1>Activity</h1><GuideLink page="OPERATIONS" section="check-the-cluster" text="Help" /></header>
 	<p class="muted">
-		The last hour, as recorded by the machines. Throughput is for {live.me ?? 'this machine'}; the rest covers all machines.
+		What happened in the last hour.
 		{#if activity.silent.length}<span class="break">What {names(activity.silent)} saw is missing: {activity.silent.length === 1 ? 'it does' : 'they do'} not answer.</span>{/if}
 	</p>
-
-	<div class="grid charts">
-		<section class="card body" aria-label="Throughput">
-			<Chart
-				title="Throughput of this machine"
-				now={live.now}
-				{span}
-				base={1024}
-				format={(v) => rate(v, settings.units)}
-				lines={[
-					{ label: 'in', samples: activity.series('received'), tone: 'accent' },
-					{ label: 'out', samples: activity.series('sent'), tone: 'good' }
-				]}
-			/>
-		</section>
-		<section class="card body" aria-label="Queue">
-			<Chart title="Copies queued" now={live.now} {span} format={count} lines={[{ label: 'owed', samples: activity.series('queue'), tone: 'accent' }]} />
-		</section>
-		<section class="card body" aria-label="Under-replicated chunks">
-			<Chart
-				title="Under-replicated chunks"
-				now={live.now}
-				{span}
-				format={count}
-				lines={[
-					{ label: 'lacking', samples: activity.series('under'), tone: 'warn' },
-					{ label: 'moving', samples: activity.series('moving'), tone: 'accent' }
-				]}
-			/>
-		</section>
-	</div>
 
 	<section class="card" aria-label="Log">
 		<header class="tools">
@@ -97,16 +75,47 @@
 		{#if shown.length}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
 			<div class="log" tabindex="0" role="region" aria-label="Log entries, newest first" data-testid="log">
-				<VirtualList items={shown} height={36} key={(e) => e.id} role="list" label="Log" within>
+				<VirtualList items={shown} height={narrow.current ? 64 : 36} key={(e) => e.id} role="list" label="Log" within>
 					{#snippet row(entry)}
 						<div role="listitem" class="entry" data-topic={entry.topic}><LogLine {entry} now={live.now} exact /></div>
 					{/snippet}
 				</VirtualList>
 			</div>
 		{:else}
-			<div class="empty"><Icon name="activity" size={30} /><strong>Nothing to show</strong><p>Joins, deaths, repairs, writes and conflicts appear here as they happen.</p></div>
+			<div class="empty"><Icon name="activity" size={30} /><strong>Nothing to show</strong><p>Changes to files and machines appear here as they happen.</p></div>
 		{/if}
 	</section>
+
+	<div class="grid charts">
+		<section class="card body" aria-label="Traffic">
+			<Chart
+				title="Traffic of this machine"
+				now={live.now}
+				{span}
+				base={1024}
+				format={(v) => rate(v, settings.units)}
+				lines={[
+					{ label: 'in', samples: activity.series('received'), tone: 'accent' },
+					{ label: 'out', samples: activity.series('sent'), tone: 'good' }
+				]}
+			/>
+		</section>
+		<section class="card body" aria-label="Copies to deliver">
+			<Chart title="Copies to deliver" now={live.now} {span} format={count} lines={[{ label: 'waiting', samples: activity.series('queue'), tone: 'accent' }]} />
+		</section>
+		<section class="card body" aria-label="Pieces short of a copy">
+			<Chart
+				title="Pieces short of a copy"
+				now={live.now}
+				{span}
+				format={count}
+				lines={[
+					{ label: 'lacking', samples: activity.series('under'), tone: 'warn' },
+					{ label: 'moving', samples: activity.series('moving'), tone: 'accent' }
+				]}
+			/>
+		</section>
+	</div>
 </div>
 
 <style>
@@ -166,6 +175,20 @@
 		overflow: hidden;
 		text-overflow: ellipsis;
 		white-space: nowrap;
+	}
+	@media (max-width: 760px) {
+		.entry {
+			display: grid;
+			align-content: center;
+			height: 64px;
+			padding: 0 12px;
+			font-size: 0.93rem;
+			line-height: 1.35;
+		}
+		.entry :global(.said) {
+			max-height: calc(3 * 1.35em);
+			white-space: normal;
+		}
 	}
 	@media (max-width: 520px) {
 		.search {

@@ -1,6 +1,7 @@
 <script lang="ts">
 	import { goto } from '$app/navigation';
 	import { page } from '$app/state';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import InviteDialog from '$lib/components/InviteDialog.svelte';
 	import LinkTable from '$lib/components/LinkTable.svelte';
@@ -50,6 +51,7 @@
 <div class="page">
 	<header class="top">
 		<h1>Cluster</h1>
+		<GuideLink page="OPERATIONS" text="Help" />
 		<p class="row wrap" aria-label="Machines by state">
 			{#each byState as { member, total } (member.id)}<span class="row state"><StatusBadge {member} /><span class="number">{count(total)}</span></span>{/each}
 		</p>

@@ -1,6 +1,8 @@
 <script lang="ts">
 	import ConnectDevices from '$lib/components/ConnectDevices.svelte';
 	import Copy from '$lib/components/Copy.svelte';
+	import Details from '$lib/components/Details.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import NodeText from '$lib/components/NodeText.svelte';
 	import { hasLocalName } from '$lib/format/links';
 	import { snippets } from '$lib/format/snippets';
@@ -15,33 +17,30 @@
 <svelte:head><title>Connect · KeplerFS</title></svelte:head>
 
 <div class="page">
-	<header class="top"><h1>Connect</h1></header>
+	<header class="top"><h1>Connect</h1><GuideLink page="PHONES" text="Help" /></header>
 	<ConnectDevices />
 	{#if !session.isMember}
-		<h2>For programs and scripts</h2>
-		<p class="muted intro">
-			Ready to paste. Any node of the cluster accepts these requests.
-			{#if session.signedIn}{isRoot ? 'Put your token in place of TOKEN.' : 'Put in the ID and SECRET of an access key. TOKEN stands for both, as ID.SECRET.'}{/if}
-			{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
-			{#if session.signedIn && session.operates}For another node, <a href="/cluster?add">add a machine</a>.{/if}
-		</p>
-		<div class="list">
-			{#each all as snippet (snippet.title)}
-				<section class="card">
-					<header><h3>{snippet.title}</h3><Copy text={snippet.code} label="Copy {snippet.title}" shown="Copy" /></header>
-					<p class="hint said"><NodeText text={snippet.about} /></p>
-					<pre>{snippet.code}</pre>
-				</section>
-			{/each}
-		</div>
+		<Details label="For programs and scripts">
+			<p class="muted intro">
+				Ready to paste. Any machine accepts these requests.
+				{#if session.signedIn}{isRoot ? 'Put your token in place of TOKEN.' : 'Put in the ID and SECRET of an access key. TOKEN stands for both, as ID.SECRET.'}{/if}
+				{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
+				{#if session.signedIn && session.operates}For more room or copies, <a href="/cluster?add">add a machine</a>.{/if}
+			</p>
+			<div class="list">
+				{#each all as snippet (snippet.title)}
+					<section class="card">
+						<header><h3>{snippet.title}</h3><Copy text={snippet.code} label="Copy {snippet.title}" shown="Copy" /></header>
+						<p class="hint said"><NodeText text={snippet.about} /></p>
+						<pre translate="no">{snippet.code}</pre>
+					</section>
+				{/each}
+			</div>
+		</Details>
 	{/if}
 </div>
 
 <style>
-	h2 {
-		margin-top: 16px;
-		font-size: 1.2rem;
-	}
 	.intro {
 		max-width: 70ch;
 	}

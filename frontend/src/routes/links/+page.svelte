@@ -1,6 +1,7 @@
 <!-- The share links that a user has made. -->
 <script lang="ts">
 	import EndedLinks from '$lib/components/EndedLinks.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import SharePermissionHint from '$lib/components/people/SharePermissionHint.svelte';
@@ -13,9 +14,9 @@
 <svelte:head><title>Shared links · KeplerFS</title></svelte:head>
 
 <div class="page">
-	<header class="top"><h1>Shared links</h1></header>
+	<header class="top"><h1>Shared links</h1><GuideLink page="WEB" section="share" text="Help" /></header>
 	<p class="muted">
-		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file, a folder or a selection. Open a link here to copy or extend it.
+		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file or folder. Open a link here to copy, extend or revoke it.
 		{:else}You may not share links. <SharePermissionHint />{/if}
 	</p>
 	<section class="card">

@@ -4,6 +4,7 @@
 	import { page } from '$app/state';
 	import { api, type UserInfo, type Welcome } from '$lib/api';
 	import Dialog from '$lib/components/Dialog.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
@@ -72,6 +73,7 @@
 <div class="page">
 	<header class="top">
 		<h1>People</h1>
+		<GuideLink page="PEOPLE" text="Help" />
 		<button class="button primary" onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" />Add a person</button>
 	</header>
 
@@ -85,12 +87,12 @@
 							<Icon name="person" size={22} />
 							<div class="break">
 								<h2 class="row wrap">
-									{user.name}
+									<span translate="no">{user.name}</span>
 									{#if !user.has_password}<span class="badge tone-plain"><Icon name="wait" size={14} />invited</span>{/if}
 									{#if user.hasSecondFactor}<span class="badge tone-good"><Icon name="lock" size={14} />second factor</span>{/if}
 								</h2>
 								<p class="muted">
-									Home folder <a href={folderHref(user.home)}>{visible(user.home)}</a>{#if quota}, {bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used{/if}
+									Home folder <a translate="no" href={folderHref(user.home)}>{visible(user.home)}</a>{#if quota}, {bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used{/if}
 								</p>
 								{#if user.has_lost_home}<p class="error">The home folder was deleted. Restore it from the trash.</p>{/if}
 								{#each describe(user.grants) as line (line)}<p class="muted">{line}</p>{/each}

@@ -97,7 +97,7 @@
 	{:else if session.me}
 		{#if way.length > 0}
 			<nav aria-label="Folders">
-				<ol class="row wrap">
+				<ol class="row wrap" translate="no">
 					<li><a href={href(root)} {@attach dropInto(root)}>{shortName(root) || 'Files'}</a></li>
 					{#each way.slice(0, -1) as crumb (crumb.prefix)}<li><a href={href(root + crumb.prefix)} {@attach dropInto(root + crumb.prefix)}>{visible(crumb.label)}</a></li>{/each}
 				</ol>
@@ -109,7 +109,7 @@
 			{:else}
 				<header class="top">
 					<div>
-						<h1 class="break">Send files to {shortName(name) || 'us'}</h1>
+						<h1 class="break">Send files to <span translate="no">{shortName(name) || 'us'}</span></h1>
 						<p class="muted">Others who have this link do not see what you send.</p>
 					</div>
 				</header>

@@ -6,7 +6,9 @@
 	import { folderName } from '$lib/format/permissions';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import ReachNotice from '../ReachNotice.svelte';
 	import Secret from '../Secret.svelte';
 
@@ -37,11 +39,13 @@
 		<Secret label="WebDAV address" text="{session.deviceOrigin}/dav/{encodeName(folder)}" />
 		<Secret label="User name" text={made.id} />
 		<Secret label="Password" text={made.secret ?? ''} />
-		<p class="muted break">An S3 app takes them as access key and secret key, with the endpoint {session.programOrigin} and the region us-east-1.</p>
 		<ReachNotice url={session.deviceOrigin} />
+		<Details label="For an S3 app">
+			<p>Enter the user name as access key, and the password as secret key. The endpoint is {session.programOrigin}, and the region us-east-1.</p>
+		</Details>
 	{:else}
 		<form id="{id}-form" class="grid" {onsubmit}>
-			<p class="muted">A WebDAV or S3 app gets a key of its own. Your password does not work there.</p>
+			<p class="muted">Each app gets a password of its own. Yours does not work there.</p>
 			<label class="field"><span>Name of the app</span><input data-first class="input" required maxlength="100" autocomplete="off" bind:value={name} /></label>
 			<fieldset>
 				<legend>It may</legend>
@@ -55,6 +59,7 @@
 			{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		</form>
 	{/if}
+	{#snippet help()}<GuideLink page="PHONES" section="upload-photos-automatically" text="Help" />{/snippet}
 	{#snippet actions()}
 		{#if made}
 			<button class="button primary" onclick={onclose}>Done</button>

@@ -5,6 +5,8 @@
 	import { Remote } from '$lib/state/remote.svelte';
 	import { CODE_MESSAGES } from '$lib/state/second-factor.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
+	import Details from '../Details.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Loaded from '../Loaded.svelte';
 	import QrCode from '../QrCode.svelte';
 	import Secret from '../Secret.svelte';
@@ -27,16 +29,20 @@
 <ActionDialog title="Turn on the second factor" label="Turn on" disabled={!seed.value} messages={CODE_MESSAGES} {action} {onclose}>
 	<Loaded remote={seed}>
 		{#snippet children({ secret, uri })}
-			<p>Scan this with an authenticator app, or enter the setup key there.</p>
+			<p>Scan this with an authenticator app, or <a class="app" href={uri}>open the app on this device</a>.</p>
 			<div class="qr"><QrCode text={uri} label="QR code of the setup key" /></div>
-			<Secret label="Setup key" text={inGroupsOfFour(secret)} />
+			<Details label="Type a key instead"><Secret label="Setup key" text={inGroupsOfFour(secret)} /></Details>
 			<TextField label="Your password" type="password" autocomplete="current-password" required bind:value={proof.password} />
 			<TextField label="Code from your authenticator app" inputmode="numeric" autocomplete="one-time-code" required bind:value={proof.otp} />
 		{/snippet}
 	</Loaded>
+	{#snippet help()}<GuideLink page="PEOPLE" section="add-a-second-factor" text="Help" />{/snippet}
 </ActionDialog>
 
 <style>
+	.app {
+		text-decoration: underline;
+	}
 	/* Leaves room for both fields on a phone. */
 	.qr {
 		width: 200px;

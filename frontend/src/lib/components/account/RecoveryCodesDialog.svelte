@@ -16,9 +16,8 @@
 </script>
 
 <Dialog title="Save your recovery codes" busy {onclose}>
-	<p>If you lose your phone, each of these works once in place of the app’s code. They are shown only now. Keep them away from that phone and from this store.</p>
+	<p>Each signs you in once if you lose your phone. They are shown only now, so keep them somewhere else than on that phone or in KeplerFS.</p>
 	<Secret label="Recovery codes" {text} />
-	<p class="hint">Your other devices and apps stay signed in.</p>
 	{#snippet actions()}
 		<button data-first class="button" onclick={download}><Icon name="download" />Download</button>
 		<button class="button primary" onclick={onclose}>I have saved them</button>

@@ -104,7 +104,7 @@
 				{/each}
 				{#each mutedKeys as key (key)}
 					<li class="row wrap" data-muted={key}>
-						<p class="description break">Mass deletions{key === 'root' ? ' with the API token' : authors.by(key)} are not announced. <code>{key}</code></p>
+						<p class="description break">Mass deletions{key === 'root' ? ' by the administrator' : authors.by(key)} are not announced. <code>{key}</code></p>
 						<button class="button small" aria-label="Unmute {key}" onclick={() => void unmute(key)}>Unmute</button>
 					</li>
 				{/each}

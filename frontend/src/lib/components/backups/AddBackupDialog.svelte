@@ -6,8 +6,10 @@
 	import { live } from '$lib/state/live.svelte';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { Submission } from '$lib/state/submission.svelte';
+	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Notice from '../Notice.svelte';
 	import Secret from '../Secret.svelte';
 	import TextField from '../TextField.svelte';
@@ -82,21 +84,18 @@
 	<form id="{id}-form" class="grid" oninput={clearOutcome} {onsubmit}>
 		{#if !passedCheck}
 			<TargetFields bind:form={place} />
-			<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} hint="Letters from a to z, digits and dashes." bind:value={name} />
-			<details class="further" oninvalidcapture={(event) => (event.currentTarget.open = true)}>
-				<summary>Schedule and limits</summary>
-				<div class="grid">
-					<ScheduleFields bind:form={schedule} {appendOnly} />
-					<label class="choice"><input type="checkbox" bind:checked={appendOnly} />Append only: never delete old snapshots</label>
-				</div>
-			</details>
+			<Details label="Name, schedule and limits">
+				<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} hint="Letters from a to z, digits and dashes." bind:value={name} />
+				<ScheduleFields bind:form={schedule} {appendOnly} />
+				<label class="choice"><input type="checkbox" bind:checked={appendOnly} />Append only: never delete old snapshots</label>
+			</Details>
 			{#if place.kind === 'bucket' && schedule.samplePercent > 0}
-				<p class="hint">To find damage, {schedule.samplePercent} % of the backup is downloaded each month. Lower this if your provider bills downloads.</p>
+				<p class="hint">Checks download {schedule.samplePercent} % each month, which a provider may bill.</p>
 			{/if}
 		{:else}
 			<p tabindex="-1" {@attach (line) => line.focus()}>
 				{#if isExisting}This place already has a backup. Enter its password to continue it.
-				{:else}The backup will be encrypted with this password. <strong>It is shown only now.</strong>{/if}
+				{:else}Without this password, the backup cannot be read. <strong>It is shown only now.</strong>{/if}
 			</p>
 			{#each passedCheck.warnings as text (text)}<Notice tone="info" {text} />{/each}
 			{#if isExisting}
@@ -106,7 +105,7 @@
 				<RecoverySheet check={passedCheck} />
 			{:else}
 				<RecoverySheet check={passedCheck} password={generatedPassword} />
-				<label class="choice"><input type="checkbox" required />I have a copy of this sheet that is not stored in KeplerFS</label>
+				<label class="choice"><input type="checkbox" required />I have a copy of this sheet outside KeplerFS</label>
 			{/if}
 		{/if}
 	</form>
@@ -123,6 +122,7 @@
 			<Secret label="Run on {permission.machine}" text={permission.command} />
 		</div>
 	{/if}
+	{#snippet help()}<GuideLink page="BACKUP" text="Help" />{/snippet}
 	{#snippet actions()}
 		<button class="button" disabled={submission.busy} onclick={passedCheck ? back : onclose}>{passedCheck ? 'Back' : 'Cancel'}</button>
 		<button class="button primary" form="{id}-form" disabled={submission.busy}>

@@ -94,7 +94,7 @@
 	{:else if dialog === 'remove'}
 		<ActionDialog title="Remove {name}?" label="Remove" danger action={() => api.backups.remove(name)} {onclose}>
 			<p>No further backups are made. The existing ones stay at {backup.target}.</p>
-			<Notice tone="warn" text="The cluster forgets the password. Afterwards, you need the recovery sheet to restore anything." />
+			<p><strong>To restore from them, you will need the recovery sheet.</strong></p>
 		</ActionDialog>
 	{/if}
 </li>

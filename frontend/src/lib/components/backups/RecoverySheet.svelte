@@ -19,16 +19,16 @@
 
 <article class="grid tight break" aria-label="Recovery sheet" {@attach printable}>
 	<h3>KeplerFS recovery sheet</h3>
-	<p>Keep a copy away from the cluster: without the password, the backup cannot be read.</p>
+	<p class="paper">Keep a copy away from the cluster: without the password, the backup cannot be read.</p>
 	<dl>
 		<dt>Target</dt>
 		<dd><code>{check.target}</code></dd>
 		<dt>Password</dt>
 		<dd class="password"><code data-testid="backup-password">{password ?? '_'.repeat(29)}</code></dd>
 	</dl>
-	<div class="grid tight small">
-		<p>To restore, set up a new cluster. Open Settings, then Backups, and choose “Restore from elsewhere”.</p>
-		<div class="grid tight commands">
+	<div class="grid tight small paper">
+		<p>To restore, set up a new cluster. Open Manage, then Backups, and choose “Restore from elsewhere”.</p>
+		<div class="grid tight">
 			<h3>From a terminal</h3>
 			<p>{check.recovery.preparation}</p>
 			<p>To get files, users and settings back into a new cluster:<br /><code>{check.recovery.kepler_command}</code></p>
@@ -56,7 +56,7 @@
 		font-weight: 600;
 	}
 	@media screen {
-		.commands,
+		.paper,
 		:global(body) > article {
 			display: none;
 		}

@@ -80,7 +80,7 @@
 					{#each total.to_do as step (step)}<li><NodeText text={step} /></li>{/each}
 				</ul>
 			</details>
-			<p class="hint">Backups, alerts and https are also under Settings.</p>
+			<p class="hint">Backups, alerts and https are also under Manage.</p>
 		{/if}
 	{:else if preview.error}
 		<ErrorNotice text={explain(preview.error)} />
@@ -114,7 +114,7 @@
 			<details class="further" open={changes.length <= 10}>
 				<summary>The files</summary>
 				<ul class="break">
-					{#each changes as { name, action }, index (index)}<li>{visible(name)}<span class="muted">{ACTION_NOTES[action]}</span></li>{/each}
+					{#each changes as { name, action }, index (index)}<li><span translate="no">{visible(name)}</span><span class="muted">{ACTION_NOTES[action]}</span></li>{/each}
 					{#if total.restored > listedFiles}<li class="muted">and {count(total.restored - listedFiles)} more</li>{/if}
 				</ul>
 			</details>

@@ -12,8 +12,8 @@
 
 <fieldset>
 	<legend>Where</legend>
-	<label class="choice"><input type="radio" name={id} value="bucket" bind:group={form.kind} /><span>An S3 bucket<span class="muted">, at a provider or a friend's KeplerFS</span></span></label>
-	<label class="choice"><input type="radio" name={id} value="disk" bind:group={form.kind} /><span>A disk<span class="muted">, such as a USB disk on one of your machines</span></span></label>
+	<label class="choice"><input type="radio" name={id} value="bucket" bind:group={form.kind} /><span>An S3 bucket<span class="muted">, at a provider or a friend</span></span></label>
+	<label class="choice"><input type="radio" name={id} value="disk" bind:group={form.kind} /><span>A disk<span class="muted">, such as a USB disk</span></span></label>
 </fieldset>
 {#if form.kind === 'bucket'}
 	<TextField label="Server" required inputmode="url" placeholder="https://s3.example.com" bind:value={form.server} />
@@ -30,7 +30,7 @@
 			{#each live.alive as machine (machine.id)}<option>{machine.id}</option>{/each}
 		</select>
 	</label>
-	<TextField label="Folder on the disk" required placeholder="/mnt/usb/kepler" hint="Not the mount point itself, which also exists without the disk." bind:value={form.folder} />
+	<TextField label="Folder on the disk" required placeholder="/mnt/usb/kepler" hint="A folder inside the mount point." bind:value={form.folder} />
 {/if}
 
 <style>

@@ -5,6 +5,7 @@
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { work } from '$lib/state/work.svelte';
+	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
 	import Problems from './Problems.svelte';
@@ -15,8 +16,9 @@
 		onchange: () => void;
 		onclose: () => void;
 		children: Snippet;
+		details?: Snippet;
 	}
-	const { title, destroy, onchange, onclose, children }: Props = $props();
+	const { title, destroy, onchange, onclose, children, details }: Props = $props();
 	const id = $props.id();
 
 	let progress = $state.raw<Progress | null>(null);
@@ -49,6 +51,7 @@
 <Dialog {title} busy={submission.busy} {onclose}>
 	<form id="{id}-form" class="grid" {onsubmit}>
 		<p class="break">{@render children()} <strong>This cannot be undone.</strong></p>
+		{#if details}<Details>{@render details()}</Details>{/if}
 		{#if password !== null}
 			<label class="field">
 				<span>Enter your password to confirm</span>

@@ -13,6 +13,7 @@
 	import Icon from '../Icon.svelte';
 	import Menu, { type MenuItem } from '../Menu.svelte';
 	import RowGestures from '../RowGestures.svelte';
+	import Sentence from '../Sentence.svelte';
 	import SystemFilesSwitch from '../SystemFilesSwitch.svelte';
 	import Thumbnail from '../Thumbnail.svelte';
 	import VirtualList from '../VirtualList.svelte';
@@ -81,7 +82,7 @@
 				<span class="two">
 					{#if file}<button data-opens class="link cut name" title={visible(name)} onclick={() => (showing = entry)} aria-label={shortName(name)}><FileName label={shortName(name)} /></button>
 					{:else}<a data-opens class="cut name" title={visible(name)} href={href(name)} aria-label={shortName(name)}><FileName label={shortName(name)} /></a>{/if}
-					{#if details}<span class="hint details number" title={details}>{details}</span>{/if}
+					{#if details}<span class="hint details number" title={details}><Sentence text={details} names={[parent]} /></span>{/if}
 				</span>
 				{#if mayRestore(entry)}
 					<button class="button small compact" aria-label="Restore {shortName(name)}" onclick={() => onrestore(entry)}><Icon name="restore" size={16} /><span>Restore</span></button>

@@ -5,6 +5,7 @@
 	import { isKept, trashHref } from '$lib/format/history';
 	import { shortName } from '$lib/format/names';
 	import { Remote } from '$lib/state/remote.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Icon from '../Icon.svelte';
 	import HistoryOff from './HistoryOff.svelte';
 	import HistoryPage from './HistoryPage.svelte';
@@ -22,7 +23,7 @@
 </script>
 
 <HistoryPage {prefix} title={prefix === '' ? 'History' : `History of ${shortName(prefix)}`}>
-	{#snippet actions()}<a class="button" href={trashHref(prefix)}><Icon name="trash" />Trash</a>{/snippet}
+	{#snippet actions()}<GuideLink page="HISTORY" text="Help" /><a class="button" href={trashHref(prefix)}><Icon name="trash" />Trash</a>{/snippet}
 	<Loaded {remote}>
 		{#snippet children(policy)}
 			{#if !isKept(policy)}<HistoryOff {policy} onchange={reload} />{/if}

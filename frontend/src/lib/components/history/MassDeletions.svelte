@@ -31,7 +31,7 @@
 	async function mute(key: string): Promise<void> {
 		try {
 			await api.alerts.setMuted(key, true);
-			toasts.show('The key is muted. You can unmute it under Settings.');
+			toasts.show('The key is muted. You can unmute it under Manage, in Settings.');
 		} catch (error) {
 			toasts.fail('The key was not muted', error);
 		}

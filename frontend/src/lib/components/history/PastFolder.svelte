@@ -56,7 +56,7 @@
 						<a href={folderHref(prefix)}>Back to today</a>
 					</p>
 				</div>
-				{#if mayBeStale}<p class="notice tone-warn">Files may be missing or outdated: too few nodes are up to confirm them.</p>{/if}
+				{#if mayBeStale}<p class="notice tone-warn">Files may be missing or outdated: too few machines are running.</p>{/if}
 				{#if incomplete.length > 0}<p class="notice tone-warn break">Files may be missing in {visible(incomplete.join(', '))}, where history does not reach back that far.</p>{/if}
 				{#if list.inexact.size > 0}<Problems problems={list.inexact} failed={list.inexact.size} verb="shown exactly" />{/if}
 				<section class="card">

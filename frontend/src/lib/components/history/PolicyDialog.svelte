@@ -4,7 +4,9 @@
 	import { api, type FolderHistory, type NewPolicy } from '$lib/api';
 	import { DAY_SECS, folderTitle, isKept } from '$lib/format/history';
 	import { explain } from '$lib/state/explain';
+	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 
 	interface Props {
 		prefix: string;
@@ -49,18 +51,21 @@
 		<label class="field">
 			<span>Days to keep deleted and replaced files</span>
 			<input data-first class="input" type="number" min="0" max={MAX_DAYS} step="any" required bind:value={days} />
-			<span class="hint">0 turns history off. Subfolders follow, unless they have their own setting.</span>
+			<span class="hint">0 turns history off.</span>
 		</label>
 		{#if keep > 0}
-			<label class="field">
-				<span>Days to keep them even if the disks are full</span>
-				<input class="input" type="number" min="0" max={days} step="any" required bind:value={minimumDays} />
-				<span class="hint">Older history makes room for new files. After that, uploads are refused.</span>
-			</label>
+			<Details label="When the disks are full">
+				<label class="field">
+					<span>Days to keep them even if the disks are full</span>
+					<input class="input" type="number" min="0" max={MAX_DAYS} step="any" required bind:value={minimumDays} />
+					<span class="hint">Older history makes room for new files. After that, uploads are refused.</span>
+				</label>
+			</Details>
 		{/if}
 		{#if days !== null && keep < policy.keep_secs}<p class="notice tone-warn" role="status">This is shorter than now. Older versions will be deleted for ever, unless a snapshot holds them.</p>{/if}
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	</form>
+	{#snippet help()}<GuideLink page="HISTORY" section="choose-how-long-history-is-kept" text="Help" />{/snippet}
 	{#snippet actions()}
 		{#if policy.set_on === prefix}<button class="button" disabled={busy} onclick={() => void save(null)}>Follow the parent folder</button>{/if}
 		<button class="button" onclick={onclose}>Cancel</button>

@@ -12,7 +12,7 @@
 	<div class="break">
 		<strong>{plural(failed, 'item')} could not be {verb}.</strong>
 		<ul>
-			{#each first as [name, problem] (name)}<li>{visible(name)}: {visible(explain(problem))}</li>{/each}
+			{#each first as [name, problem] (name)}<li><span translate="no">{visible(name)}</span>: {visible(explain(problem))}</li>{/each}
 			{#if failed > first.length}<li>and {count(failed - first.length)} more</li>{/if}
 		</ul>
 	</div>

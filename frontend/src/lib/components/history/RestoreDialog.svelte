@@ -69,7 +69,7 @@
 	}
 </script>
 
-<Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} busy={progress !== null} {onclose}>
+<Dialog title={asOf ? `Restore ${folderTitle(name)} to ${minute(asOf.time)}` : `Restore ${folderTitle(name)} from the trash`} subject={shortName(name)} busy={progress !== null} {onclose}>
 	{#if restored}
 		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb={asOf ? 'restored exactly' : 'restored'} />
 		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}
@@ -106,7 +106,7 @@
 				<details class="tone-{tone}" open={files + folders <= 5}>
 					<summary><Icon name={icon} size={16} /><strong>{filesAndFolders(files, folders)} {words}</strong><Icon name="down" size={16} /></summary>
 					<ul class="break">
-						{#each examples[action] as change (change.name)}<li>{(isFile ? '' : visible(change.name.slice((to ?? name).length))) || shortName(change.name)}</li>{/each}
+						{#each examples[action] as change (change.name)}<li translate="no">{(isFile ? '' : visible(change.name.slice((to ?? name).length))) || shortName(change.name)}</li>{/each}
 						{#if files + folders > MOST_EXAMPLES}<li class="muted">and {count(files + folders - MOST_EXAMPLES)} more</li>{/if}
 					</ul>
 				</details>

@@ -49,7 +49,7 @@
 					<ul aria-label="Subfolders with the most history">
 						{#each listed as { folder, bytes: size } (folder)}
 							<li>
-								<p class="row spread"><a class="cut" href={historyHref(folder)}>{shortName(folder)}</a><span class="muted number">{bytes(size, settings.units)}</span></p>
+								<p class="row spread"><a class="cut" translate="no" href={historyHref(folder)}>{shortName(folder)}</a><span class="muted number">{bytes(size, settings.units)}</span></p>
 								<progress aria-hidden="true" max={total?.bytes} value={size}></progress>
 							</li>
 						{/each}
@@ -70,7 +70,8 @@
 		onchange={() => void usage.load()}
 		onclose={() => (purging = false)}
 	>
-		The trash and all earlier versions will be destroyed, in subfolders too. Current files and snapshots stay. The disks get the space back after about an hour.
+		The trash and all earlier versions will be destroyed, in subfolders too. Current files and snapshots stay.
+		{#snippet details()}<p>The disks get the space back after about an hour.</p>{/snippet}
 	</DestroyDialog>
 {/if}
 

@@ -4,7 +4,7 @@
 	import { goto } from '$app/navigation';
 	import { api } from '$lib/api';
 	import { ago, bytes, count, plural } from '$lib/format/format';
-	import { folderTitle, historyHref, isKept, period, trashHref } from '$lib/format/history';
+	import { historyHref, isKept, period, trashHref } from '$lib/format/history';
 	import { fileHref, shortName } from '$lib/format/names';
 	import { authors } from '$lib/state/authors.svelte';
 	import { grouped, PAGE, readTrash, type Entry, type TrashEntries } from '$lib/state/history';
@@ -88,7 +88,7 @@
 				<p class="muted">
 					Deleted files stay here for {period(policy.keep_secs)}.
 					{#if list.byFolder}There are more than {count(PAGE)}, so they are sorted by folder.{/if}
-					For a file that was changed, or whose name is in use again, look in the <a href={historyHref(prefix)}>history</a>.
+					For earlier versions, look in the <a href={historyHref(prefix)}>history</a>.
 				</p>
 			{:else}
 				<HistoryOff {policy} onchange={reload} />
@@ -134,15 +134,17 @@
 {#if purging}
 	{@const { name, file } = purging}
 	<DestroyDialog
-		title={file ? `Delete ${shortName(name)} for ever?` : `Empty the trash of ${folderTitle(name)}?`}
+		title={file ? `Delete ${shortName(name)} for ever?` : `Empty the trash${name ? ` of ${shortName(name)}` : ''}?`}
 		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(name), scope: 'trash' }, onProgress)}
 		onchange={reload}
 		onclose={() => (purging = null)}
 	>
-		{file ? 'The file and all its earlier versions will be destroyed.' : 'The files in the trash and their earlier versions will be destroyed, in subfolders too.'}
-		{#if !file && !settings.showsSystemFiles}That includes any hidden system files.{/if}
-		{#if session.isMember && !file && !name.startsWith(session.startFolder)}Outside your home folder, files that others wrote stay.{/if}
-		Versions that are kept under another name, or under a name that is in use again, stay until you free the space on the History page.
+		{file ? 'The file and all its earlier versions will be destroyed.' : 'The deleted files and their earlier versions will be destroyed, in subfolders too.'}
+		{#snippet details()}
+			{#if !file && !settings.showsSystemFiles}<p>That includes any hidden system files.</p>{/if}
+			{#if session.isMember && !file && !name.startsWith(session.startFolder)}<p>Outside your home folder, files that others wrote stay.</p>{/if}
+			<p>Versions that are kept under another name, or under a name that is in use again, stay until you free the space on the History page.</p>
+		{/snippet}
 	</DestroyDialog>
 {/if}
 

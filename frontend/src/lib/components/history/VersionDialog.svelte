@@ -22,7 +22,7 @@
 	}
 </script>
 
-<Dialog title="{shortName(file.name)}, saved {minute(file.created_at)}" wide {onclose}>
+<Dialog title="{shortName(file.name)}, saved {minute(file.created_at)}" subject={shortName(file.name)} wide {onclose}>
 	<Preview name={file.name} version={file.version} cid={file.cid} size={file.size} contentType={file.content_type} place="page" />
 	{#snippet actions()}
 		<button class="button" onclick={() => void download(file.name, file.version)}><Icon name="download" />Download</button>

@@ -86,7 +86,7 @@
 								</p>
 								<p class="muted">
 									{bytes(row.size, settings.units)}{row.name === name ? '' : `, as ${visible(row.name)}`}{row.by && authors.by(row.by) ? `, saved${authors.by(row.by)}` : ''}{ended ? `, ${ended.reason} ${ago(ended.at, live.now)}${authors.by(ended.by)}` : ''}
-									{#if ended?.moved_to}to <a href={fileHref(ended.moved_to)}>{visible(ended.moved_to)}</a>{/if}
+									{#if ended?.moved_to}to <a translate="no" href={fileHref(ended.moved_to)}>{visible(ended.moved_to)}</a>{/if}
 								</p>
 							</div>
 							<div class="row actions">

@@ -4,6 +4,7 @@
 	import { minute } from '$lib/format/history';
 	import { live } from '$lib/state/live.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Notice from '../Notice.svelte';
 	import TextField from '../TextField.svelte';
 
@@ -53,8 +54,9 @@
 
 {#if dialog === 'start'}
 	<ActionDialog title="Update a dynamic DNS name" label="Save" action={start} {onclose}>
-		<TextField label="Update URL" data-first required type="url" hint="From your provider, without an IP address in it. It is stored encrypted, and never shown again." bind:value={url} />
+		<TextField label="Update URL" data-first required type="url" hint="From your provider, without an IP address in it." bind:value={url} />
 		<TextField label="Machines, the preferred one first" required hint="Each needs ports 443 and 80 forwarded to it. No router may update the same name." bind:value={machines} />
+		{#snippet help()}<GuideLink page="ADDRESS" section="across-homes" text="Help" />{/snippet}
 	</ActionDialog>
 {:else if dialog === 'stop'}
 	<ActionDialog title="Stop the updates?" label="Stop" danger action={api.https.unfollow} {onclose}>

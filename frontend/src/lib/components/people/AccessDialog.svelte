@@ -52,7 +52,7 @@
 	{#each offered as role (role)}<option value={role}>{LABELS[role]}</option>{/each}
 {/snippet}
 
-<Dialog title="Who has access to {shortName(folder)}" busy={submission.busy} {onclose}>
+<Dialog title="Who has access to {shortName(folder)}" subject={shortName(folder)} busy={submission.busy} {onclose}>
 	<Loaded {remote}>
 		{#snippet children(access)}
 			<ul>
@@ -86,7 +86,7 @@
 				</form>
 			{/if}
 			{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
-			<p class="hint">The administrator sees every folder. Links and access keys are not listed here.</p>
+			<p class="hint">Administrators, links and keys may have access too.</p>
 		{/snippet}
 	</Loaded>
 	{#snippet actions()}<button class="button" disabled={submission.busy} onclick={onclose}>{newUser === '' ? 'Done' : 'Cancel'}</button>{/snippet}

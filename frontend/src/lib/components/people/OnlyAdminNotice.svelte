@@ -9,6 +9,6 @@
 	<Icon name="warn" />
 	<span>
 		{name === session.user?.name ? 'You are' : `${name} is`} the only administrator. Make someone else one first. Otherwise you get back in only with
-		<code>kepler open</code> on one of the machines, or with the API token.
+		<code>kepler open</code> on one of the machines.
 	</span>
 </p>

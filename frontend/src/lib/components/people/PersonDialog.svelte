@@ -7,7 +7,9 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
+	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import PermissionRows from '../PermissionRows.svelte';
 	import OnlyAdminNotice from './OnlyAdminNotice.svelte';
 
@@ -67,23 +69,28 @@
 	<form id="{id}-form" class="grid" {onsubmit}>
 		{#if !user}
 			<label class="field"><span>Name</span><input data-first class="input" required maxlength="40" autocomplete="off" bind:value={name} /></label>
-			<div class="pair">
-				<label class="field"><span>Home folder</span><input class="input" placeholder={name.trim() || 'Their name'} autocomplete="off" spellcheck="false" bind:value={home} /></label>
-				<label class="field"><span>Quota in {gigabyte.name}</span><input class="input" type="number" min="0.001" step="any" placeholder="No limit" bind:value={quota} /></label>
-			</div>
 		{/if}
 		<PermissionRows legend="Shared folders" choices={CHOICES} optional bind:rows />
 		{#if readable.length > 0}
 			<label class="choice">
 				<input type="checkbox" indeterminate={sharesSome && !sharesAll} bind:checked={() => sharesAll, setSharesAll} />
-				<span>May share links to files in these folders<br /><span class="hint">For example, to send a family photo to a friend.</span></span>
+				May share links to files in these folders
 			</label>
 		{/if}
-		<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
-		<label class="choice"><input type="checkbox" bind:checked={isAdmin} />Administrator: sees every file and manages the cluster</label>
+		<label class="choice"><input type="checkbox" bind:checked={isAdmin} />Administrator: sees every file and manages everything</label>
 		{#if user && isOnlyAdmin && !isAdmin}<OnlyAdminNotice name={user.name} />{/if}
+		<Details label="More options">
+			{#if !user}
+				<div class="pair">
+					<label class="field"><span>Home folder</span><input class="input" placeholder={name.trim() || 'Their name'} autocomplete="off" spellcheck="false" bind:value={home} /></label>
+					<label class="field"><span>Quota in {gigabyte.name}</span><input class="input" type="number" min="0.001" step="any" placeholder="No limit" bind:value={quota} /></label>
+				</div>
+			{/if}
+			<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
+		</Details>
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 	</form>
+	{#snippet help()}<GuideLink page="PEOPLE" section="add-a-person" text="Help" />{/snippet}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>
 		<button class="button primary" form="{id}-form" disabled={submission.busy || rowProblem(rows) !== null}>{user ? 'Save' : 'Add'}</button>

@@ -7,6 +7,6 @@
 </script>
 
 <ActionDialog title="Remove the second factor of {user}?" label="Remove second factor" danger action={() => api.secondFactors.remove(user)} {onclose}>
-	<p>Their password alone will sign them in, so make sure that the request came from {user}. They can turn it on again under Account.</p>
-	<p class="hint">Their devices stay signed in. If one was lost, also choose “Sign out everywhere”.</p>
+	<p>Their password alone will sign them in, so make sure that the request came from {user}.</p>
+	<p class="hint">If a device was lost, also choose “Sign out everywhere”.</p>
 </ActionDialog>

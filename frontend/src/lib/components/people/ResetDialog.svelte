@@ -17,7 +17,7 @@
 <Dialog title="Reset the password of {user}" busy={submission.busy} {onclose}>
 	<p class="break">You get a welcome link, with which {user} chooses a new password.</p>
 	<label class="choice"><input type="checkbox" bind:checked={signsOut} />Sign out everywhere, and end the old password now</label>
-	<p class="hint">Choose this if a device was lost, or someone else knows the password. Apps then need new keys.</p>
+	<p class="hint">For a lost device or a stolen password. Apps then need new keys.</p>
 	{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>

@@ -3,7 +3,6 @@
 	import { onMount } from 'svelte';
 	import { api } from '$lib/api';
 	import { Remote } from '$lib/state/remote.svelte';
-	import { session } from '$lib/state/session.svelte';
 
 	// Only admins can give the permission, and they are members of every folder.
 	const access = new Remote(api.sharing.folders);
@@ -11,4 +10,4 @@
 	onMount(() => access.start());
 </script>
 
-Ask <strong>{admins.join(' or ') || 'the administrator'}</strong> to allow it, under People, in the permissions of {session.user?.name}.
+Ask <strong>{admins.join(' or ') || 'the administrator'}</strong> to allow it, in your permissions under People.

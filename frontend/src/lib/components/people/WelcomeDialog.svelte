@@ -15,8 +15,7 @@
 
 <Dialog title="Invite {name}" {onclose}>
 	{#if note}<p class="notice tone-info break">{note}</p>{/if}
-	<p class="break">{name} scans this code or opens the link, and chooses a password.</p>
+	<p class="break">{name} scans this code or opens the link, and chooses a password. Keep it private: it works once, until {day(Date.parse(welcome.expires))}.</p>
 	<ScannableLink url={welcomeAddress(session.deviceOrigin, welcome.code, name)} label="Welcome link" />
-	<p class="muted">It works once, until {day(Date.parse(welcome.expires))}. Keep it private until it is used.</p>
 	{#snippet actions()}<button data-first class="button primary" onclick={onclose}>Done</button>{/snippet}
 </Dialog>

@@ -6,6 +6,7 @@
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import CodeField from '../CodeField.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Icon from '../Icon.svelte';
 	import SignInCard from './SignInCard.svelte';
 	import StayChoice from './StayChoice.svelte';
@@ -43,7 +44,7 @@
 	<SignInCard title={usesKey || offersPassword ? 'Sign in' : 'No account yet'} {onsubmit}>
 		{#if hasEnded}<p class="notice tone-warn"><Icon name="warn" />This device's access has expired or was revoked.</p>{/if}
 		{#if usesKey}
-			<p class="muted">Enter an access key as ID.SECRET, or the cluster's <code>API_TOKEN</code>. On a node, <code>kepler open</code> prints a link that signs you in.</p>
+			<p class="muted">Enter an access key, or run <code>kepler open</code> on a machine for a link. <GuideLink page="WEB" section="sign-in" text="Help" /></p>
 			<label class="field"><span>Token or key</span><input data-first class="input mono" type="password" required autocomplete="current-password" bind:value={token} /></label>
 			<StayChoice bind:stay />
 		{:else if !offersPassword}
@@ -53,7 +54,7 @@
 			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" oninput={() => signIn.reset()} bind:value={user} /></label>
 			<label class="field"><span>Password</span><input class="input" type="password" required autocomplete="current-password" bind:value={password} /></label>
 			{#if signIn.needsCode}<CodeField takesFocus bind:value={signIn.otp} />{/if}
-			<p class="hint">You stay signed in until you sign out. If you forgot your password, ask the administrator for a new welcome link.</p>
+			<p class="hint">You stay signed in until you sign out. Forgot your password? Ask the administrator.</p>
 		{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		{#if usesKey || offersPassword}<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>{/if}

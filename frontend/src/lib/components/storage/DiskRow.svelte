@@ -7,6 +7,7 @@
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import NodeText from '../NodeText.svelte';
 	import Notice from '../Notice.svelte';
 	import SettingChange from '../SettingChange.svelte';
@@ -67,6 +68,7 @@
 			<p><NodeText text={effect} /></p>
 			{#if danger && live.summary && live.summary.files.state !== 'safe'}<Notice tone="warn" text={live.summary.files.text} />{/if}
 			{#if action === 'replace'}<label class="choice"><input type="checkbox" bind:checked={force} />Use the folder anyway if no separate disk is mounted there</label>{/if}
+			{#snippet help()}<GuideLink page="DISKS" text="Help" />{/snippet}
 		</ActionDialog>
 	{/if}
 </li>

@@ -4,6 +4,7 @@
 	import { chunkDirs, listedFolders } from '$lib/format/disks';
 	import { Remote } from '$lib/state/remote.svelte';
 	import Dialog from '../Dialog.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Icon from '../Icon.svelte';
 	import Loaded from '../Loaded.svelte';
 	import SettingChange from '../SettingChange.svelte';
@@ -47,11 +48,11 @@
 {#if isAdding && remote.value}
 	<Dialog title="Add a disk to {machine}" onclose={() => (isAdding = false)}>
 		<p>Mount the disk below <code>/mnt</code>, <code>/media</code> or <code>/srv</code>, with <code>nofail</code> in <code>/etc/fstab</code>.</p>
-		<TextField label="Its folder" data-first placeholder="/mnt/disk2" hint="An empty folder. The path starts with a slash, and has no comma." bind:value={folder} />
+		<TextField label="Its folder" data-first placeholder="/mnt/disk2" hint="The full path of an empty folder, without a comma." bind:value={folder} />
 		{#if /^\/[^,]+$/.test(folder.trim())}
 			<SettingChange {machine} name="CHUNK_DIRS" value={chunkDirs([...listedFolders(remote.value), folder.trim()])} addsFolder />
-			<p class="hint">Only a person at the machine can allow a folder. The disk then appears here.</p>
 		{/if}
+		{#snippet help()}<GuideLink page="DISKS" section="add-a-disk" text="Help" />{/snippet}
 		{#snippet actions()}<button class="button primary" onclick={() => (isAdding = false)}>Done</button>{/snippet}
 	</Dialog>
 {/if}

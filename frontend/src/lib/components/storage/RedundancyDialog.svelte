@@ -9,6 +9,7 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
+	import GuideLink from '../GuideLink.svelte';
 	import Loaded from '../Loaded.svelte';
 	import Notice from '../Notice.svelte';
 
@@ -52,6 +53,7 @@
 			{/if}
 		{/snippet}
 	</Loaded>
+	{#snippet help()}<GuideLink page="OPERATIONS" section="change-the-number-of-copies" text="Help" />{/snippet}
 </ActionDialog>
 
 <style>

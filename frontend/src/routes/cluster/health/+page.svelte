@@ -1,6 +1,7 @@
 <!-- What the summary follows from: every problem, and the work on chunks. -->
 <script lang="ts">
 	import Chart from '$lib/components/Chart.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import ProblemList from '$lib/components/health/ProblemList.svelte';
 	import Icon, { type IconName } from '$lib/components/Icon.svelte';
 	import LogLine from '$lib/components/LogLine.svelte';
@@ -11,6 +12,7 @@
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { log } from '$lib/state/log.svelte';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -19,7 +21,7 @@
 	const space = $derived(live.cluster?.space);
 	const coded = $derived(schemeOf(live.health?.redundancy) !== null);
 	const recent = $derived(
-		activity.entries
+		log.lines
 			.filter((e) => !e.fine)
 			.slice(-7)
 			.reverse()
@@ -77,6 +79,7 @@
 			<nav aria-label="Place"><a href="/cluster">Cluster</a></nav>
 			<h1>Health</h1>
 		</div>
+		<GuideLink page="TROUBLESHOOTING" section="health-is-not-ok" text="Help" />
 	</header>
 
 	{#if live.health}

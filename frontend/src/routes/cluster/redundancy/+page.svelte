@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type RedundancyGoal, type RedundancyStatus } from '$lib/api';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
 	import RedundancyDialog from '$lib/components/storage/RedundancyDialog.svelte';
@@ -42,6 +43,7 @@
 </script>
 
 <Subpage title="Redundancy" parent={{ label: 'Cluster', href: '/cluster' }}>
+	{#snippet actions()}<GuideLink page="CODING" section="choose-a-scheme" text="Help" />{/snippet}
 	<Loaded remote={redundancy}>
 		{#snippet children(status)}
 			{@const { outlook } = status}

@@ -3,6 +3,9 @@
 	import { onMount } from 'svelte';
 	import { page } from '$app/state';
 	import { api } from '$lib/api';
+	import Details from '$lib/components/Details.svelte';
+	import GuideLink from '$lib/components/GuideLink.svelte';
+	import RepairControls from '$lib/components/health/RepairControls.svelte';
 	import TaskList from '$lib/components/health/TaskList.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
 	import { summary, urgentFirst } from '$lib/format/tasks';
@@ -24,8 +27,10 @@
 			<nav aria-label="Place"><a href="/cluster">Cluster</a></nav>
 			<h1>Background tasks</h1>
 		</div>
+		<GuideLink page="OPERATIONS" section="check-the-cluster" text="Help" />
 	</header>
 	<p class="muted">Failing and overdue tasks come first. A machine reports what has happened since it started.</p>
+	<Details label="Start, pause or limit repair"><RepairControls /></Details>
 
 	<Loaded remote={nodes}>
 		{#snippet children(all)}

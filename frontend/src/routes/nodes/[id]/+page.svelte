@@ -5,9 +5,9 @@
 	import LogLine from '$lib/components/LogLine.svelte';
 	import StatusBadge from '$lib/components/StatusBadge.svelte';
 	import { ago, bytes, count, dateTime, duration, percent, plural, rate } from '$lib/format/format';
-	import { activity } from '$lib/state/activity.svelte';
 	import { originOf } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { log } from '$lib/state/log.svelte';
 	import { room } from '$lib/state/room';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
@@ -18,7 +18,7 @@
 	const mine = $derived(live.me === id);
 	const status = $derived(mine ? live.status : null);
 	const health = $derived(mine ? (live.status?.healing ?? live.health?.nodes.find((n) => n.node === id)) : live.health?.nodes.find((n) => n.node === id));
-	const entries = $derived(activity.entries.filter((e) => e.node === id).slice(-12).reverse());
+	const entries = $derived(log.lines.filter((e) => e.node === id).slice(-12).reverse());
 	const owedToIt = $derived(live.status?.queue.targets.find((t) => t.node === id)?.chunks ?? 0);
 	const unit = $derived(settings.units);
 </script>

@@ -1,6 +1,7 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api } from '$lib/api';
+	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Certificate from '$lib/components/https/Certificate.svelte';
 	import DynamicDns from '$lib/components/https/DynamicDns.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
@@ -15,6 +16,7 @@
 </script>
 
 <Subpage title="HTTPS" parent={{ label: 'Settings', href: '/settings' }}>
+	{#snippet actions()}<GuideLink page="HTTPS" text="Help" />{/snippet}
 	<Loaded remote={https}>
 		{#snippet children(status)}
 			<Certificate {status} {onchange} />

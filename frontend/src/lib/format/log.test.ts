@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import type { Entry } from '$lib/state/activity.svelte';
+import { toLines } from './log';
+import { splitAtNames } from './sentence';
+
+const write = (id: number, at: number, name: string, isDeletion: boolean, caller = 'KP1'): Entry => ({ id, at, topic: 'writes', tone: 'plain', text: '', write: { name, isDeletion, caller } });
+const authorOf = (caller: string) => (caller === 'KP1' ? 'anna (laptop)' : '');
+const texts = (entries: Entry[], moves: [number, string][] = []) => toLines(entries, authorOf, new Map(moves)).map(({ text }) => text);
+
+it('names the author of a write, if it has one', () => {
+	expect(texts([write(1, 0, 'a/b', false), write(2, 1, 'a/b', true, 'root'), write(3, 2, 'c/', false)])).toEqual(['anna (laptop) saved a/b', 'Deleted a/b', 'anna (laptop) created c/']);
+});
+
+it('shows a move as one line, and keeps the other saves of its new name', () => {
+	const entries = [write(1, 1_000, 'a/new', false, 'root'), write(2, 990, 'a/new', false), write(3, 1_000, 'a/old', true), write(4, 3_000, 'a/new', false)];
+	expect(texts(entries, [[3, 'a/new']])).toEqual(['Saved a/new', 'anna (laptop) renamed a/old to new', 'anna (laptop) saved a/new']);
+	expect(texts([write(1, 0, 'a/x', true), write(2, 600_000, 'b/x', false)], [[1, 'b/x']])).toEqual(['anna (laptop) moved a/x to b/x', 'anna (laptop) saved b/x']);
+});
+
+it('finds the names in a line, also where they repeat its words', () => {
+	expect(splitAtNames('Share Share', ['Share'])).toEqual(['Share ', 'Share', '']);
+	expect(splitAtNames('Renamed ab to a', ['', 'ab', 'a'])).toEqual(['Renamed ', 'ab', ' to ', 'a', '']);
+});
