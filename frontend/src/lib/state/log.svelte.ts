@@ -27,7 +27,6 @@ class Log {
 	/** By the entry's id. */
 	readonly #moves = new SvelteMap<number, string>();
 	/** The key ids and entry ids that are looked up already. */
-	// eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing is shown from it
 	readonly #asked = new Set<string | number>();
 	readonly lines = $derived(toLines(activity.entries, (caller) => this.#authorOf(caller), this.#moves));
 
