@@ -7,7 +7,7 @@ console_port=2323
 # build_image FOLDER: leaves a kernel, an initrd, a system disk and root's ssh key there. Needs the network.
 build_image() {
   local packages=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,openssh-server,adduser,ca-certificates,curl,fuse3,e2fsprogs
-  packages+=,cryptsetup,systemd-cryptsetup
+  packages+=,cryptsetup,systemd-cryptsetup,tang,clevis-systemd
   mkdir -p "$1"
   # shellcheck disable=SC2016 # mmdebstrap sets $1
   mmdebstrap --quiet --variant=apt --architectures=amd64 --include=$packages --dpkgopt=force-unsafe-io \

@@ -288,12 +288,12 @@ stay_stopped() {
   check_files
 }
 
-# recipe.sh has the guide's commands. cryptsetup reads one line of the input for each of its two.
+# luks.sh has the guide's commands. cryptsetup reads one line of the input for each of its two.
 encrypt_data_disk() {
   await_jobs
   dpkg --install new.deb
-  sed -i 's,/dev/sdX,/dev/vdb,' recipe.sh
-  cat passphrase passphrase | bash -e recipe.sh
+  sed -i 's,/dev/sdX,/dev/vdb,' luks.sh clevis.sh
+  cat passphrase passphrase | bash -e luks.sh
   kepler init --set MIN_FREE_MB=64
   await_node
   mkdir files
@@ -309,6 +309,34 @@ check_encrypted_disk() {
   prints /dev/mapper/kepler findmnt /var/lib/kepler
   grep --recursive --quiet --file files/diary /var/lib/kepler
   store after-reboot
+  check_files
+}
+
+bind_to_other_machines() {
+  local secrets
+  secrets=$(grep -oP '^(CLUSTER_KEY|API_TOKEN)=\K.+' $settings)
+  bash -e tang.sh
+  bash -e clevis.sh <passphrase
+  prints '^$' grep --recursive --fixed-strings "$secrets" /etc/kepler ~/.config
+  # systemd gives the mount up after this time, by default 90 s. The node must start all the same.
+  sed -i 's/nofail/&,x-systemd.device-timeout=5/' /etc/fstab
+}
+
+stay_locked() {
+  eventually systemctl is-active multi-user.target
+  eventually prints 'Timed out waiting for device.*kepler' journalctl --boot _PID=1
+  eventually systemctl is-active clevis-luks-askpass.service
+  [ ! -e /dev/mapper/kepler ]
+  prints inactive systemctl is-active kepler-node
+}
+
+check_unlocked_disk() {
+  eventually systemctl is-active kepler-node
+  KEPLER_TOKEN=$(</var/lib/kepler/API_TOKEN)
+  export KEPLER_TOKEN
+  await_node
+  prints /dev/mapper/kepler findmnt /var/lib/kepler
+  store after-unlocking
   check_files
 }
 
