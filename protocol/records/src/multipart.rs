@@ -90,6 +90,8 @@ pub struct UploadRecord {
     pub attributes: Attributes,
     /// The size of the leaves of all parts, whichever nodes receive them.
     pub chunk_size: usize,
+    /// Its announced size, if that exceeds the whole store. Each node then limits the room that its parts take.
+    pub oversize: Option<u64>,
     /// The answer to its completion, for a client that asks again.
     pub receipt: Option<Receipt>,
 }
@@ -107,6 +109,9 @@ impl Encoding for UploadRecord {
         encoded.set("name", self.name.as_str())?;
         encoded.set("attributes", to_cbor(&self.attributes))?;
         encoded.set("chunk-size", self.chunk_size.to_string())?;
+        if let Some(bytes) = self.oversize {
+            encoded.set("oversize", bytes.to_string())?;
+        }
         if let Some(receipt) = &self.receipt {
             encoded.set("receipt", serde_json::to_vec(receipt).expect("a receipt is text and numbers"))?;
         }
@@ -120,6 +125,7 @@ impl Encoding for UploadRecord {
             content_type: encoded.content_type.clone(),
             attributes: minicbor::decode(encoded.get("attributes")?)?,
             chunk_size: encoded.parse("chunk-size")?,
+            oversize: encoded.attributes.get("oversize").map(|_| encoded.parse("oversize")).transpose()?,
             receipt: receipt.map_err(|error| MalformedRecord(error.to_string()))?,
         })
     }
@@ -335,11 +341,14 @@ mod tests {
             content_type,
             attributes: Attributes::default(),
             chunk_size: 4,
+            oversize: None,
             receipt: None,
         };
         let encoded = upload.encode().unwrap();
         let expected: [(&str, &[u8]); 3] = [("attributes", &[0xa0]), ("chunk-size", b"4"), ("name", b"a/b")];
         assert!(encoded.attributes.iter().eq(expected), "{encoded:?}");
-        assert_eq!(UploadRecord::decode(&encoded), Ok(upload));
+        assert_eq!(UploadRecord::decode(&encoded), Ok(upload.clone()));
+        let oversized = UploadRecord { oversize: Some(9), ..upload };
+        assert_eq!(UploadRecord::decode(&oversized.encode().unwrap()), Ok(oversized));
     }
 }

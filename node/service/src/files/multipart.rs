@@ -130,7 +130,7 @@ impl Multipart {
         let id = UploadId(random::id()?);
         let NewUpload { name, content_type, mut attributes, size } = new;
         self.admission.admit(&name, None, size.unwrap_or(0)).await?;
-        self.room_check.admit(&name, size.unwrap_or(0)).await?;
+        let room_limit = self.room_check.admit(&name, size.unwrap_or(0)).await?;
         // Attributes that were copied from another file may name its upload.
         attributes.remove(UPLOAD_ATTRIBUTE);
         let label = protection.map(|protection| Label { protection, ..Label::default() });
@@ -140,6 +140,7 @@ impl Multipart {
             content_type,
             attributes,
             chunk_size: self.writer.chunk_size(),
+            oversize: room_limit.and(size),
             receipt: None,
         };
         self.records.put(&id, &upload, Durability::Quorum).await?;
@@ -287,10 +288,14 @@ impl Multipart {
         piece: ContentPiece,
         sums: Option<SumsLater>,
     ) -> Result<UploadPart, WriteError> {
-        let upload = self.upload(&id).await?;
-        if upload.complete {
+        let upload = self.records.get::<UploadRecord>(&id).await?.ok_or_else(|| unknown(id))?.value;
+        if upload.receipt.is_some() {
             return Err(unknown(id));
         }
+        let room_limit = match upload.oversize {
+            Some(bytes) => self.room_check.limit_of_parts(id, bytes).await?,
+            None => None,
+        };
         if let Some(earlier) = self.names.local_head(&id.part(number)).await? {
             self.discards.note_replaced_part(id, earlier.dot);
         }
@@ -302,7 +307,7 @@ impl Multipart {
             durability: Durability::Quorum,
             sums,
         };
-        let options = Options { chunk_size: Some(upload.part_bytes as usize), ..Options::default() };
+        let options = Options { chunk_size: Some(upload.chunk_size), room_limit, ..Options::default() };
         let written = self.writer.write(request, options).await;
         let Receipt { size, cid, version, created_at, .. } =
             written.inspect_err(|error| self.room_check.note_failure(&upload.name, error))?;

@@ -236,7 +236,7 @@ impl Procedures {
                     .writer
                     .write(
                         request,
-                        Options { chunk_size: Some(chunk_size), moved, by, role, is_admitted: false },
+                        Options { chunk_size: Some(chunk_size), moved, by, role, ..Options::default() },
                     )
                     .await?;
                 Reply::Written(Box::new(receipt.into()))

@@ -1,13 +1,20 @@
-//! Refuses an upload before its body if the cluster [has no room for it](kepler_chunks::room::admission).
+//! Refuses an upload before its body if the cluster [has no room for it](kepler_chunks::room::admission), and stops
+//! one that is larger than the store while others can still save.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use kepler_catalog::roster::Roster;
 use kepler_chunks::room::ClusterRoom;
-use kepler_chunks::room::admission::OversizedUploads;
+use kepler_chunks::room::admission::{OversizedUploads, RoomAllowance, RoomVerdict};
+use kepler_records::multipart::UploadId;
 use kepler_replication::Handles;
 use kepler_replication::chunks::Chunks;
 use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use kepler_types::wire::Load;
 use parking_lot::Mutex;
 
 use crate::WriteError;
@@ -19,44 +26,105 @@ const UNCHECKED_BYTES: u64 = 1 << 20;
 /// From this size on, asking the members costs little beside the upload.
 const ALWAYS_MEASURED_BYTES: u64 = 64 << 20;
 
-/// How long an upload waits for the members' figures. Without them it is tried.
+/// How long an upload waits for the members' figures. Then it is tried without them, unless it exceeds their capacities.
 const MEASURED_WITHIN: Duration = Duration::from_millis(800);
+
+/// The most multipart uploads whose limits are remembered. A forgotten one gets a new limit.
+const MAX_LIMITED_UPLOADS: usize = 256;
 
 pub struct RoomCheck {
     handles: Handles,
     chunks: Chunks,
     members: Arc<Members>,
     oversized: Mutex<OversizedUploads>,
+    limited_uploads: Mutex<VecDeque<(UploadId, Arc<RoomLimit>)>>,
 }
 
 impl RoomCheck {
     pub fn new(handles: &Handles, chunks: Chunks, members: Arc<Members>) -> Self {
-        Self { handles: handles.clone(), chunks, members, oversized: Mutex::default() }
+        Self {
+            handles: handles.clone(),
+            chunks,
+            members,
+            oversized: Mutex::default(),
+            limited_uploads: Mutex::default(),
+        }
     }
 
-    /// Admits an upload that will send `bytes`. For a small one, the members' last reports may suffice.
-    pub async fn admit(&self, name: &Name, bytes: u64) -> Result<(), WriteError> {
+    /// Admits an upload that will send `bytes`, with a limit if it is larger than the store. For a small one, the members'
+    /// last reports may suffice.
+    pub async fn admit(&self, name: &Name, bytes: u64) -> Result<Option<Arc<RoomLimit>>, WriteError> {
         if bytes <= UNCHECKED_BYTES {
-            return Ok(());
+            return Ok(None);
         }
-        let Handles { me, store, roster_status, .. } = &self.handles;
-        let Some(roster) = roster_status.borrow().roster().cloned() else { return Ok(()) };
+        let Some(roster) = self.roster() else { return Ok(None) };
         if bytes < ALWAYS_MEASURED_BYTES && self.chunks.reported_room().fits_new_content(&roster, bytes) {
-            return Ok(());
+            return Ok(None);
         }
-        let measuring =
-            Box::pin(async { tokio::join!(store.space().load(), self.members.loads_of_others()) });
-        let Ok((Ok(own), mut loads)) = tokio::time::timeout(MEASURED_WITHIN, measuring).await else {
-            return Ok(());
+        let mut measuring = self.measure();
+        let measured = match tokio::time::timeout(MEASURED_WITHIN, &mut measuring).await {
+            Ok(measured) => measured,
+            Err(_) if bytes > ClusterRoom::default().usable_bytes(&roster, &roster.ring()) => measuring.await,
+            Err(_) => return Ok(None),
         };
-        loads.insert(*me, own);
-        loads.iter().for_each(|(node, load)| self.chunks.note_room(*node, load.room));
-        if self.oversized.lock().admit(store.now(), &roster, &ClusterRoom::new(loads), name, bytes) {
-            return Ok(());
+        let Ok(loads) = measured else { return Ok(None) };
+        let room = ClusterRoom::new(loads);
+        let verdict = self.oversized.lock().admit(self.handles.store.now(), &roster, &room, name, bytes);
+        match verdict {
+            RoomVerdict::Admitted => Ok(None),
+            RoomVerdict::Limited => Ok(Some(RoomLimit::new(&roster, room, bytes))),
+            RoomVerdict::Refused => Err(refusal(&roster, bytes)),
         }
-        Err(roster
-            .sole_holder_among_several()
-            .map_or(WriteError::NoRoomFor(bytes), WriteError::SoleHolderFull))
+    }
+
+    /// The limit that the parts of an upload of `bytes` share on this node. It begins with the first of them.
+    pub async fn limit_of_parts(
+        &self,
+        id: UploadId,
+        bytes: u64,
+    ) -> Result<Option<Arc<RoomLimit>>, WriteError> {
+        let find = |uploads: &VecDeque<(UploadId, Arc<RoomLimit>)>| {
+            uploads.iter().find(|(known, _)| *known == id).map(|(_, limit)| limit.clone())
+        };
+        if let Some(limit) = find(&self.limited_uploads.lock()) {
+            return Ok(Some(limit));
+        }
+        let Some(roster) = self.roster() else { return Ok(None) };
+        let room = ClusterRoom::new(self.measure().await?);
+        let mut uploads = self.limited_uploads.lock();
+        // Another part may have been faster.
+        if find(&uploads).is_none() {
+            uploads.push_front((id, RoomLimit::new(&roster, room, bytes)));
+            uploads.truncate(MAX_LIMITED_UPLOADS);
+        }
+        Ok(find(&uploads))
+    }
+
+    /// Counts a new leaf against its upload's limit. Returns how many leaves the request may have in flight.
+    pub async fn admit_leaf(&self, limit: &RoomLimit, bytes: u64) -> Result<usize, WriteError> {
+        let is_covered = limit.allowance.lock().spend(bytes);
+        if !is_covered && let Some(roster) = self.roster() {
+            let room = ClusterRoom::new(self.measure().await?);
+            if !limit.allowance.lock().renew(&roster, room, bytes) {
+                return Err(refusal(&roster, limit.upload_bytes));
+            }
+        }
+        Ok(limit.allowance.lock().leaves_at_once(bytes))
+    }
+
+    fn roster(&self) -> Option<Arc<Roster>> {
+        self.handles.roster_status.borrow().roster().cloned()
+    }
+
+    /// The loads of this node and of the members that answer.
+    fn measure(&self) -> BoxFuture<'_, Result<BTreeMap<NodeId, Load>, WriteError>> {
+        Box::pin(async {
+            let (own, mut loads) =
+                tokio::join!(self.handles.store.space().load(), self.members.loads_of_others());
+            loads.insert(self.handles.me, own?);
+            loads.iter().for_each(|(node, load)| self.chunks.note_room(*node, load.room));
+            Ok(loads)
+        })
     }
 
     /// Notes why an admitted upload, or one of its parts, has failed.
@@ -65,4 +133,20 @@ impl RoomCheck {
             self.oversized.lock().handle_no_room(name);
         }
     }
+}
+
+/// The room that an upload may use although it is larger than the store.
+pub struct RoomLimit {
+    allowance: Mutex<RoomAllowance>,
+    upload_bytes: u64,
+}
+
+impl RoomLimit {
+    fn new(roster: &Roster, room: ClusterRoom, upload_bytes: u64) -> Arc<Self> {
+        Arc::new(Self { allowance: Mutex::new(RoomAllowance::new(roster, room)), upload_bytes })
+    }
+}
+
+fn refusal(roster: &Roster, bytes: u64) -> WriteError {
+    roster.sole_holder_among_several().map_or(WriteError::NoRoomFor(bytes), WriteError::SoleHolderFull)
 }

@@ -34,14 +34,14 @@ use tokio_util::task::TaskTracker;
 
 pub use self::labels::Role;
 pub use self::open_write::Backend;
-use self::open_write::{OpenWrite, StoredContent};
+use self::open_write::{OpenWrite, StoredContent, WriteGrant};
 use self::pieces::Pieces;
 use crate::common::error::refused;
-use crate::storage::admission::{Admission, QuotaReservation};
+use crate::storage::admission::Admission;
 use crate::storage::bucket_cache::LocalBuckets;
 use crate::storage::discards::Discards;
 use crate::storage::names::Names;
-use crate::storage::room_check::RoomCheck;
+use crate::storage::room_check::{RoomCheck, RoomLimit};
 use crate::{ContentPiece, Description, Receipt, Source, SumsLater, WriteError, WriteRequest};
 
 /// The catalog's write side.
@@ -75,6 +75,8 @@ pub struct Options {
     pub role: Role,
     /// Whether room in the quotas was reserved for it already.
     pub is_admitted: bool,
+    /// The limit of the upload that it is a part of.
+    pub room_limit: Option<Arc<RoomLimit>>,
 }
 
 /// A request whose sources are found, and to which the rules of its bucket are applied.
@@ -152,17 +154,17 @@ impl Writer {
         // The deadline of an upload starts with its last byte.
         let due = content.pieces.are_stored().then_some(due);
 
-        let mut reservation =
+        let mut grant =
             self.admit(&name, content.pieces.size(), content.pieces.announced(), &options).await?;
 
         let mut write =
             OpenWrite::begin(&self.backend, &name, precondition, durability, due, options.moved).await?;
         let dot = write.dot();
-        let stored = self.store(&mut write, &name, content, &mut reservation).await;
+        let stored = self.store(&mut write, &name, content, &mut grant).await;
 
         let published = write.publish(stored, source_file, options.by).await;
 
-        drop(reservation);
+        drop(grant);
         if let Err(error) = &published {
             self.clean_up(&name, dot, error).await;
         }
@@ -204,7 +206,7 @@ impl Writer {
         size: u64,
         announced: u64,
         options: &Options,
-    ) -> Result<QuotaReservation, WriteError> {
+    ) -> Result<WriteGrant, WriteError> {
         let SpaceAccounting { admission, room_check, .. } = &self.space;
         let ends = options.moved.as_ref().map(|moved| &moved.name);
         let reservation = match options.role {
@@ -213,8 +215,11 @@ impl Writer {
             Role::New(_) if options.is_admitted => admission.exempt(name),
             Role::New(_) => admission.admit(name, ends, size).await?,
         };
-        room_check.admit(name, announced).await?;
-        Ok(reservation)
+        let room_limit = match &options.room_limit {
+            Some(limit) => Some(limit.clone()),
+            None => room_check.admit(name, announced).await?,
+        };
+        Ok(WriteGrant { reservation, room_check: room_check.clone(), room_limit })
     }
 
     /// Stores the chunks, and adds the checksums and the date to the attributes.
@@ -223,9 +228,9 @@ impl Writer {
         write: &mut OpenWrite,
         name: &Name,
         content: PlannedContent,
-        reservation: &mut QuotaReservation,
+        grant: &mut WriteGrant,
     ) -> Result<StoredContent, WriteError> {
-        let mut stored = write.store(content.pieces, content.description, reservation).await?;
+        let mut stored = write.store(content.pieces, content.description, grant).await?;
         if let Some(sums) = content.sums {
             stored = stored.with_sums(sums).await?;
         }

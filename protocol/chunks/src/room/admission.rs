@@ -2,7 +2,7 @@
 //!
 //! Content that is stored already needs no room, and only the body shows what is. So an upload that exceeds the free room gets
 //! one attempt. If that fills the disks, its repeats are refused until there is more room. An upload that exceeds the whole
-//! store gets no attempt.
+//! store fits only if it repeats its chunks, as a sparse disk image does. Its attempt has a [`RoomAllowance`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -23,6 +23,59 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(86_400);
 /// So much more room is worth another attempt, as is an eighth of the upload. Other programs free a little all the time.
 const NOTABLE_BYTES: u64 = 256 << 20;
 
+/// An upload's leaves in flight are at most this fraction of its credit, because no measurement shows them yet.
+const IN_FLIGHT_DIVISOR: u64 = 8;
+
+/// Whether an upload may send its body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoomVerdict {
+    Admitted,
+    /// It is larger than the whole store, and needs a [`RoomAllowance`].
+    Limited,
+    Refused,
+}
+
+/// Stops an upload once half of the room that was free at its start is used, so that other saves still fit.
+///
+/// Only the members' reports show how much of the content was new. They are asked again whenever the upload has sent as many
+/// bytes as it had left.
+#[derive(Debug)]
+pub struct RoomAllowance {
+    /// The latest report of each member.
+    room: ClusterRoom,
+    /// The bytes of new content that must still fit.
+    floor: u64,
+    /// The bytes that may be sent before the next measurement.
+    credit: u64,
+}
+
+impl RoomAllowance {
+    pub fn new(roster: &Roster, room: ClusterRoom) -> Self {
+        let half = room.new_content(roster).unwrap_or(0) / 2;
+        Self { room, floor: half, credit: half }
+    }
+
+    /// Counts a leaf. Returns false if the room must be measured before it is sent.
+    pub const fn spend(&mut self, bytes: u64) -> bool {
+        let is_covered = bytes <= self.credit;
+        self.credit = self.credit.saturating_sub(bytes);
+        is_covered
+    }
+
+    /// Whether the upload may go on with a leaf of `bytes`. A member that is missing from `room` keeps its last report.
+    pub fn renew(&mut self, roster: &Roster, room: ClusterRoom, bytes: u64) -> bool {
+        self.room.loads.extend(room.loads);
+        let left = self.room.new_content(roster).unwrap_or(0).checked_sub(self.floor);
+        self.credit = left.unwrap_or(0).saturating_sub(bytes);
+        left.is_some()
+    }
+
+    /// How many leaves of `bytes` one request may have in flight.
+    pub fn leaves_at_once(&self, bytes: u64) -> usize {
+        usize::try_from(self.credit / IN_FLIGHT_DIVISOR / bytes.max(1)).unwrap_or(usize::MAX).max(1)
+    }
+}
+
 /// The latest uploads that were admitted although they exceeded the free room.
 #[derive(Debug, Default)]
 pub struct OversizedUploads(VecDeque<UploadAttempt>);
@@ -38,7 +91,7 @@ struct UploadAttempt {
 }
 
 impl OversizedUploads {
-    /// Whether an upload of `bytes` may send its body. `room` has the members that have just answered.
+    /// Decides on an upload of `bytes`. `room` has the members that have just answered.
     pub fn admit(
         &mut self,
         now: Instant,
@@ -46,22 +99,19 @@ impl OversizedUploads {
         room: &ClusterRoom,
         name: &Name,
         bytes: u64,
-    ) -> bool {
+    ) -> RoomVerdict {
         if room.fits_new_content(roster, bytes) {
-            return true;
-        }
-        if bytes > room.largest_file(roster) {
-            return false;
+            return RoomVerdict::Admitted;
         }
         let free = room.free_bytes(roster).into_iter().fold(0, u64::saturating_add);
         let attempt = UploadAttempt { name: name.clone(), bytes, began: now, free, has_failed: false };
         if self.0.iter().any(|earlier| earlier.has_failed && attempt.repeats(earlier)) {
-            return false;
+            return RoomVerdict::Refused;
         }
         self.0.retain(|earlier| earlier.name != *name);
         self.0.push_front(attempt);
         self.0.truncate(MAX_ATTEMPTS);
-        true
+        if bytes > room.largest_file(roster) { RoomVerdict::Limited } else { RoomVerdict::Admitted }
     }
 
     /// An upload to `name` has run out of room.
@@ -90,9 +140,14 @@ impl ClusterRoom {
 
     /// Whether the members that have reported are likely to take `bytes` of new content.
     pub fn fits_new_content(&self, roster: &Roster, bytes: u64) -> bool {
+        Some(bytes) <= self.new_content(roster)
+    }
+
+    /// The most bytes of new content that they are likely to take.
+    fn new_content(&self, roster: &Roster) -> Option<u64> {
         let free = self.free_bytes(roster);
         let in_full = Overhead::of(roster.copies(), roster.scheme_in_use()).capacity(free.clone());
-        Some(bytes) <= in_full.max(on_a_quorum(roster, free))
+        in_full.max(on_a_quorum(roster, free))
     }
 
     /// An upper bound on the size of a file without repeated chunks, even if it shares all that is stored.
@@ -132,16 +187,23 @@ mod tests {
 
     const NOW: Instant = Instant::ZERO;
 
-    /// Three copies on three machines of 100 GB. Those that answer have the GB in `free`.
-    fn admits(uploads: &mut OversizedUploads, now: Instant, free: &[u64], name: &str, size: u64) -> bool {
-        let roster = Goal::copies(3).outcome(&grown_roster(&[100; 3]));
+    /// Three copies on three machines of 100 GB.
+    fn roster() -> Roster {
+        Goal::copies(3).outcome(&grown_roster(&[100; 3]))
+    }
+
+    /// The machines that answer have the GB in `free`.
+    fn room(free: &[u64]) -> ClusterRoom {
         let loads = free.iter().map(|free| Load {
             used: (100 - free) * GB,
             room: Some(free * GB),
             ..Load::default()
         });
-        let room = ClusterRoom::new(roster.members.keys().copied().zip(loads).collect());
-        uploads.admit(now, &roster, &room, &name.parse().unwrap(), size * GB)
+        ClusterRoom::new(roster().members.keys().copied().zip(loads).collect())
+    }
+
+    fn admits(uploads: &mut OversizedUploads, now: Instant, free: &[u64], name: &str, size: u64) -> bool {
+        uploads.admit(now, &roster(), &room(free), &name.parse().unwrap(), size * GB) != RoomVerdict::Refused
     }
 
     fn after_a_failure() -> OversizedUploads {
@@ -153,11 +215,39 @@ mod tests {
     }
 
     #[test]
-    fn a_first_attempt_is_refused_only_if_it_exceeds_the_whole_store() {
+    fn an_upload_that_exceeds_the_whole_store_gets_one_limited_attempt() {
+        let name = "a".parse().unwrap();
         for free in [&[0, 0, 0][..], &[100, 100, 100], &[10]] {
-            assert!(admits(&mut OversizedUploads::default(), NOW, free, "a", 100));
-            assert!(!admits(&mut OversizedUploads::default(), NOW, free, "a", 101));
+            let mut uploads = OversizedUploads::default();
+            assert_eq!(uploads.admit(NOW, &roster(), &room(free), &name, 100 * GB), RoomVerdict::Admitted);
+            assert_eq!(uploads.admit(NOW, &roster(), &room(free), &name, 101 * GB), RoomVerdict::Limited);
+            uploads.handle_no_room(&name);
+            assert_eq!(uploads.admit(NOW, &roster(), &room(free), &name, 101 * GB), RoomVerdict::Refused);
         }
+    }
+
+    /// Sends 500 leaves of 1 GB into 40 GB, of which the first `new` differ. Returns the free GB if the upload is stopped.
+    fn stopped_with(new: u64, answering: usize) -> Option<u64> {
+        let mut allowance = RoomAllowance::new(&roster(), room(&[40; 3]));
+        let mut free_before_leaf = (0..500).map(|sent: u64| 40 - sent.min(new));
+        free_before_leaf.find(|free| {
+            !allowance.spend(GB) && !allowance.renew(&roster(), room(&[*free; 3][..answering]), GB)
+        })
+    }
+
+    #[test]
+    fn an_allowance_ends_when_half_of_the_free_room_is_used() {
+        assert_eq!(stopped_with(20, 3), None);
+        assert_eq!(stopped_with(500, 3), Some(19));
+        assert_eq!(stopped_with(5, 1), None, "silent members are not taken for full ones");
+    }
+
+    #[test]
+    fn fewer_leaves_are_in_flight_as_the_credit_ends() {
+        let mut allowance = RoomAllowance::new(&roster(), room(&[100; 3]));
+        assert_eq!(allowance.leaves_at_once(GB), 6);
+        assert!(allowance.spend(45 * GB));
+        assert_eq!(allowance.leaves_at_once(GB), 1);
     }
 
     #[test]

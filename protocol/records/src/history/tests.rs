@@ -434,8 +434,14 @@ fn lifecycle_rules_remove_noncurrent_versions_and_abort_uploads() {
     let dots = [(); 5].map(|()| world.put("b/f"));
     for (id, file) in [(1, "b/big"), (2, "c/big")] {
         let attributes = Attributes::default();
-        let upload =
-            UploadRecord { name: name(file), content_type: None, attributes, chunk_size: 1, receipt: None };
+        let upload = UploadRecord {
+            name: name(file),
+            content_type: None,
+            attributes,
+            chunk_size: 1,
+            oversize: None,
+            receipt: None,
+        };
         world.perform(Call::put(&UploadId(id), &upload, Precondition::None).unwrap()).unwrap();
     }
     let noncurrent = Some(Noncurrent { days: 2, keep_newer: Some(2) });

@@ -38,6 +38,7 @@ use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
 use crate::storage::admission::QuotaReservation;
 use crate::storage::names::Names;
+use crate::storage::room_check::{RoomCheck, RoomLimit};
 use crate::{BodyError, Description, Receipt, SumsLater, WriteError};
 
 /// A write is answered within this time after its last byte, or after the last progress of one of its chunks.
@@ -168,6 +169,24 @@ impl Backend {
     }
 }
 
+/// What a write may use of the quotas and the disks.
+pub(super) struct WriteGrant {
+    pub reservation: QuotaReservation,
+    pub room_check: Arc<RoomCheck>,
+    pub room_limit: Option<Arc<RoomLimit>>,
+}
+
+impl WriteGrant {
+    /// Counts the next leaf, and returns how many may be in flight.
+    async fn add(&mut self, next: &Next) -> Result<usize, WriteError> {
+        self.reservation.add(next.size()).await?;
+        match (&self.room_limit, next) {
+            (Some(limit), Next::New(leaf)) => self.room_check.admit_leaf(limit, leaf.len() as u64).await,
+            _ => Ok(usize::MAX),
+        }
+    }
+}
+
 /// A write that has a dot and is not published yet.
 pub(super) struct OpenWrite {
     backend: Arc<Backend>,
@@ -221,7 +240,7 @@ impl OpenWrite {
         &mut self,
         pieces: Pieces,
         description: Description,
-        admitted: &mut QuotaReservation,
+        admitted: &mut WriteGrant,
     ) -> Result<StoredContent, WriteError> {
         let backend = self.backend.clone();
         backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, Some(admitted)))).await
@@ -232,7 +251,7 @@ impl OpenWrite {
         &mut self,
         pieces: Pieces,
         description: Description,
-        mut admitted: Option<&mut QuotaReservation>,
+        mut admitted: Option<&mut WriteGrant>,
     ) -> Result<StoredContent, WriteError> {
         let source = pieces.whole_source();
         let mut leaves = pin!(pieces.leaves());
@@ -241,13 +260,14 @@ impl OpenWrite {
         let mut builder = Builder::default();
         let mut in_flight = FuturesOrdered::new();
         let mut depth = CHUNKS_IN_FLIGHT;
+        let mut granted_depth = usize::MAX;
         // Both at once, so that a refusal does not wait for a client that sends slowly.
         loop {
             tokio::select! {
-                next = leaves.next(), if !ended && in_flight.len() < depth => {
+                next = leaves.next(), if !ended && in_flight.len() < depth.min(granted_depth) => {
                     let next = next.transpose()?;
                     if let (Some(next), Some(admitted)) = (&next, &mut admitted) {
-                        admitted.add(next.size()).await?;
+                        granted_depth = admitted.add(next).await?;
                     }
                     let leaf = match next {
                         Some(Next::New(leaf)) => Some(leaf),

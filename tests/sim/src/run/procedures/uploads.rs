@@ -44,7 +44,14 @@ impl<P: Process> Run<P> {
     pub(super) fn begin_upload(&mut self) {
         let id = UploadId(self.procedures.random.u128(..));
         let (name, attributes) = (file_of(id), Attributes::default());
-        let upload = UploadRecord { name, content_type: None, attributes, chunk_size: 1, receipt: None };
+        let upload = UploadRecord {
+            name,
+            content_type: None,
+            attributes,
+            chunk_size: 1,
+            oversize: None,
+            receipt: None,
+        };
         let record = Call::put(&id, &upload, Precondition::None).expect("it is small");
         let marker = Call::put(&id, &OpenUpload, Precondition::None).expect("it is small");
         let (encoded, precondition) = (EncodedRecord::default(), Precondition::None);
