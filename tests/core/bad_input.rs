@@ -15,7 +15,7 @@ async fn bad_requests_are_refused_with_a_problem_that_names_the_mend() -> Result
     node.put("kept", "kept").await?;
     let long = "x".repeat(1025);
     let cases = [
-        ("PUT", "/v1/files/a%2Fb".to_owned(), vec![], 400, "bad-name"),
+        ("PUT", "/v1/files/a%2F%2Fb".to_owned(), vec![], 400, "bad-name"),
         ("PUT", "/v1/files/a//".to_owned(), vec![], 400, "bad-name"),
         ("PUT", "/v1/files/a%00".to_owned(), vec![], 400, "bad-name"),
         ("PUT", format!("/v1/files/{long}"), vec![], 400, "bad-name"),

@@ -143,7 +143,7 @@ async fn a_client_that_expects_it_is_told_to_continue() {
     client.raw("hello").await;
     assert_eq!(client.answer(false).await.unwrap().status, 200);
     let mut client = gateway.connect().await;
-    client.request("PUT /v1/files/a%2Fb HTTP/1.1\r\nContent-Length: 5\r\nExpect: 100-continue", "").await;
+    client.request("PUT /v1/files/a%2F%2Fb HTTP/1.1\r\nContent-Length: 5\r\nExpect: 100-continue", "").await;
     assert_eq!(client.answer(false).await.unwrap().status, 400, "no body is asked for in vain");
 }
 
@@ -151,7 +151,7 @@ async fn a_client_that_expects_it_is_told_to_continue() {
 async fn an_answer_to_an_upload_reaches_a_client_that_is_still_sending() {
     let gateway = usual().await;
     for _ in 0..20 {
-        let answer = gateway.put("/v1/files/a%2Fb", vec![0; 2 << 20]).await;
+        let answer = gateway.put("/v1/files/a%2F%2Fb", vec![0; 2 << 20]).await;
         assert_eq!(answer.problem(), p(400, "bad-name"));
     }
 }

@@ -184,9 +184,9 @@ async fn a_chunk_that_nobody_has_is_told_with_the_name_of_the_file() {
 }
 
 #[tokio::test]
-async fn a_name_has_one_spelling_on_the_wire() {
+async fn an_invalid_name_is_refused_in_any_spelling() {
     let gateway = Gateway::start(Config::default()).await;
-    for path in ["a%2Fb", "a//", "", "a//b", "../b", "%2e%2e/b", "%", "%zz", "%ff", "a%00b", "a%0d%0ab"] {
+    for path in ["a%2F%2Fb", "a//", "", "a//b", "../b", "%2e%2e/b", "%", "%zz", "%ff", "a%00b", "a%0d%0ab"] {
         for method in ["PUT", "GET", "DELETE"] {
             let head = format!("{method} /v1/files/{path} HTTP/1.1");
             assert_eq!(gateway.send(&head, "").await.problem(), p(400, "bad-name"), "{method} {path}");

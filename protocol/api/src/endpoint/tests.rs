@@ -94,12 +94,32 @@ fn a_name_in_a_path_is_decoded_once() {
         ("%E6%97%A5/%e6%9c%ac", "日/本"),
         ("%61", "a"),
         ("a/", "a/"),
+        ("a%2Fb%2fc", "a/b/c"),
+        ("a%252Fb", "a%2Fb"),
     ] {
         assert_eq!(decode(raw), Ok(name(text)), "{raw}");
     }
     for raw in [
-        "", "/", "a/b//", "/a", "a//b", "a%2Fb", "a%2fb", "%", "%4", "%zz", "%+1", "%ff", "..", "%2e%2e",
-        "a/./b", "a%00", "a%0A", "%C2%85",
+        "",
+        "/",
+        "a/b//",
+        "/a",
+        "a//b",
+        "a%2F%2Fb",
+        "%2fa",
+        "a%2F..%2Fb",
+        "a/%2e%2e%2fb",
+        "%",
+        "%4",
+        "%zz",
+        "%+1",
+        "%ff",
+        "..",
+        "%2e%2e",
+        "a/./b",
+        "a%00",
+        "a%0A",
+        "%C2%85",
     ] {
         assert!(matches!(decode(raw), Err(InvalidTarget::Name(_))), "{raw:?}");
     }

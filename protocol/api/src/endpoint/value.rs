@@ -1,6 +1,7 @@
 //! The types that a parameter can have, and their spellings.
 //!
-//! Only names are percent-decoded in a path, and `%2F` is refused there, so that a name or an id has no second spelling.
+//! Only names are percent-decoded in a path, so an id has no second spelling. A name is decoded once and then validated, so
+//! `%2F` is a slash like any other. Permissions are checked on the decoded name, never on the path.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -173,12 +174,9 @@ impl Value for Name {
     }
 
     fn from_path(name: &str, raw: &str) -> Result<Self, InvalidTarget> {
-        let bad_name = |why: &str| InvalidTarget::Name(why.to_owned());
-        let text = percent_decode(raw)
-            .ok_or_else(|| bad_name("the name has invalid percent-encoding or is not UTF-8"))?;
-        if text.matches('/').count() > raw.matches('/').count() {
-            return Err(bad_name("the name has %2F: a slash separates segments, write it as /"));
-        }
+        let text = percent_decode(raw).ok_or_else(|| {
+            InvalidTarget::Name("the name has invalid percent-encoding or is not UTF-8".to_owned())
+        })?;
         Self::from_query(name, &text)
     }
 }
