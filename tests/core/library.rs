@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
@@ -43,6 +44,13 @@ async fn files_go_both_ways_in_a_spawned_task() -> Result<()> {
         let stored = client.put_file("anna/film", folder.path().join("film"), PutOptions::new()).await?;
         ensure!(client.stat("anna/film").await? == Some(stored.clone()));
         ensure!(client.list("anna/f").try_collect::<Vec<_>>().await? == [stored.clone()]);
+
+        let page = client.put("anna/page.html", "text", PutOptions::new()).await?;
+        let listed = client.list("anna/p").try_collect::<Vec<_>>().await?.remove(0);
+        ensure!(listed.modified == page.modified && page.modified >= stored.modified);
+        let looked_up = client.stat("anna/page.html").await?.context("it exists")?;
+        ensure!(looked_up.modified + Duration::from_secs(1) > page.modified);
+        ensure!([page, listed, looked_up].iter().all(|file| file.content_type == "text/html"));
 
         let mut fetched = Vec::new();
         ensure!(client.get("anna/film", &mut fetched).await? == stored && fetched == film);
@@ -99,5 +107,22 @@ async fn bytes_that_a_proxy_refuses_go_in_parts() -> Result<()> {
     let mut stored: Vec<u8> = Vec::new();
     proxied.get("anna/film", &mut stored).await?;
     ensure!(stored == film);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_call_ends_at_its_timeout() -> Result<()> {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let client = Client::builder(format!("http://{}", silent.local_addr()?)).build()?;
+    let client = client.with_timeout(Duration::from_millis(50));
+    for (error, effect) in [
+        (client.put("f", "text", PutOptions::new()).await.err(), Effect::Unknown),
+        (client.stat("f").await.err(), Effect::NotApplied),
+        (client.list("").try_next().await.err(), Effect::NotApplied),
+    ] {
+        let error = error.context("the call fails")?;
+        ensure!(error.to_string().contains("timed out after 50ms"), "{error}");
+        assert_eq!((error.kind(), error.effect()), (ErrorKind::Unavailable, effect));
+    }
     Ok(())
 }

@@ -30,10 +30,11 @@ mod options;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_local::links::refuse_foreign;
 use kepler_local::platform::folder::Folder;
@@ -57,7 +58,10 @@ pub use self::options::{Durability, PutOptions};
 ///
 /// Files are named by their paths in the store, such as `photos/cat.jpg`.
 #[derive(Clone)]
-pub struct Client(kepler_requests::Client);
+pub struct Client {
+    requests: kepler_requests::Client,
+    timeout: Option<Duration>,
+}
 
 /// The settings of a [`Client`].
 #[derive(Clone)]
@@ -107,6 +111,15 @@ impl Client {
         Self::of(&Login::choose(given.cleaned(), saved))
     }
 
+    /// The same client, whose calls fail with [`ErrorKind::Unavailable`] after `timeout`. A listing gets that long for each name.
+    /// A write that times out has [`Effect::Unknown`].
+    ///
+    /// By default a call may take any time, as long as it makes progress.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self.clone() }
+    }
+
     /// Stores bytes as a file.
     ///
     /// # Errors
@@ -117,7 +130,7 @@ impl Client {
         content: impl Into<Vec<u8>>,
         options: PutOptions,
     ) -> Result<FileInfo, Error> {
-        self.store(name, Source::Bytes(Bytes::from(content.into())), options).await.map_err(Error::new)
+        self.write(self.store(name, Source::Bytes(Bytes::from(content.into())), options)).await
     }
 
     /// Stores a local file. If another program changes it meanwhile, it is sent again, and a mixture is never stored.
@@ -130,7 +143,7 @@ impl Client {
         path: impl AsRef<Path>,
         options: PutOptions,
     ) -> Result<FileInfo, Error> {
-        self.store(name, Source::File(path.as_ref().to_owned()), options).await.map_err(Error::new)
+        self.write(self.store(name, Source::File(path.as_ref().to_owned()), options)).await
     }
 
     /// Writes a file's content to `target`, such as a `Vec<u8>`. Each chunk is verified before it is written.
@@ -138,7 +151,7 @@ impl Client {
     /// # Errors
     /// The file does not exist or cannot be read. `target` may then have a correct first part of it.
     pub async fn get(&self, name: &str, target: &mut (impl AsyncWrite + Unpin)) -> Result<FileInfo, Error> {
-        self.copy(name, target).await.map_err(Error::new)
+        self.read(self.copy(name, target)).await
     }
 
     /// Downloads a file to `path`, with its stored mode and time. An existing file is replaced once the new one is complete
@@ -147,7 +160,7 @@ impl Client {
     /// # Errors
     /// As [`Client::get`], or the disk fails. A hidden partial file then stays beside `path`, and the next call resumes it.
     pub async fn get_file(&self, name: &str, path: impl AsRef<Path>) -> Result<FileInfo, Error> {
-        self.save(name, path.as_ref()).await.map_err(Error::new)
+        self.read(self.save(name, path.as_ref())).await
     }
 
     /// Describes a file. Returns `None` if there is none, or if the key may not read it.
@@ -155,7 +168,7 @@ impl Client {
     /// # Errors
     /// The cluster does not answer, or refuses the key.
     pub async fn stat(&self, name: &str) -> Result<Option<FileInfo>, Error> {
-        let head = head_of(&self.0, &parse(name).map_err(Error::new)?).await.map_err(Error::new)?;
+        let head = self.read(head_of(&self.requests, &parse(name).map_err(Error::new)?)).await?;
         Ok(head.as_ref().map(FileInfo::of))
     }
 
@@ -166,10 +179,12 @@ impl Client {
         &'a self,
         prefix: &'a str,
     ) -> impl Stream<Item = Result<FileInfo, Error>> + Send + Unpin + 'a {
-        let entries = kepler_requests::files(self.0.pages(prefix, None, true));
-        entries
-            .map(|entry| entry.map(|entry| FileInfo::of(&Remote::listed(&entry))).map_err(Error::new))
-            .boxed()
+        let entries = kepler_requests::files(self.requests.pages(prefix, None, true)).boxed();
+        let files = futures::stream::try_unfold(entries, move |mut entries| async move {
+            let entry = self.read(entries.try_next()).await?;
+            Ok(entry.map(|entry| (FileInfo::of(&Remote::listed(&entry)), entries)))
+        });
+        files.boxed()
     }
 
     /// Deletes a file. It stays in the trash if its folder keeps history.
@@ -179,21 +194,56 @@ impl Client {
     pub async fn delete(&self, name: &str) -> Result<(), Error> {
         let name = parse(name).map_err(Error::new)?;
         let delete = DeleteFile { name, version: None, durability: Level::default() };
-        self.0.call(delete).send().await.map_err(Error::new)
+        self.write(self.requests.call(delete).send()).await
     }
 
     fn of(login: &Login) -> Result<Self, Error> {
-        kepler_requests::Client::new(login).map(Self).map_err(Error::new)
+        Ok(Self { requests: kepler_requests::Client::new(login).map_err(Error::new)?, timeout: None })
+    }
+
+    fn read<T>(
+        &self,
+        call: impl Future<Output = anyhow::Result<T>>,
+    ) -> impl Future<Output = Result<T, Error>> {
+        self.in_time(Box::pin(call), kepler_requests::Effect::NotApplied)
+    }
+
+    fn write<T>(
+        &self,
+        call: impl Future<Output = anyhow::Result<T>>,
+    ) -> impl Future<Output = Result<T, Error>> {
+        self.in_time(Box::pin(call), kepler_requests::Effect::Unknown)
+    }
+
+    /// Waits for a call. If it times out, its error has this `effect`.
+    async fn in_time<T>(
+        &self,
+        call: impl Future<Output = anyhow::Result<T>>,
+        effect: kepler_requests::Effect,
+    ) -> Result<T, Error> {
+        let Some(timeout) = self.timeout else { return call.await.map_err(Error::new) };
+        let outcome = tokio::time::timeout(timeout, call).await.unwrap_or_else(|_| {
+            let reason = format!("the call timed out after {timeout:?}");
+            Err(Failure::Unreachable {
+                url: self.requests.nodes.to_string(),
+                reason,
+                effect,
+                proxy_status: None,
+            }
+            .into())
+        });
+        outcome.map_err(Error::new)
     }
 
     async fn store(&self, name: &str, source: Source, options: PutOptions) -> anyhow::Result<FileInfo> {
         let upload = Upload { reuse: Reuse::Invisibly, ..options.apply(Upload::new(source, parse(name)?)) };
-        Ok(FileInfo::stored(upload::store(&self.0, &upload, &ProgressBar::hidden()).await?))
+        let receipt = upload::store(&self.requests, &upload, &ProgressBar::hidden()).await?;
+        Ok(FileInfo::stored(receipt, upload.media_type()))
     }
 
     async fn copy(&self, name: &str, target: &mut (impl AsyncWrite + Unpin)) -> anyhow::Result<FileInfo> {
         let file = self.regular_file(name).await?;
-        let mut download = Download::new(&download::Source::new(&self.0, &file), 0, strict())?;
+        let mut download = Download::new(&download::Source::new(&self.requests, &file), 0, strict())?;
         while let Some(piece) = download.next_piece().await? {
             let DownloadItem::Chunk(chunk) = piece else { anyhow::bail!("a part of {name} is unavailable") };
             target.write_all(chunk.bytes()).await.context("write")?;
@@ -218,7 +268,7 @@ impl Client {
         let mode = meta.mode.or(existing.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
         let target = Target { folder: &folder, base, mode, mtime: meta.mtime };
         let options = Options { similar: folder.read(base).ok().map(Arc::new), ..strict() };
-        let source = download::Source::new(&self.0, &file);
+        let source = download::Source::new(&self.requests, &file);
         let staged = stage(&source, target, options, &ProgressBar::hidden()).await?;
         staged.publish(base, true).with_context(|| format!("rename to {}", path.display()))?;
         let flushed = tokio::task::spawn_blocking(move || {
@@ -229,7 +279,7 @@ impl Client {
     }
 
     async fn regular_file(&self, name: &str) -> anyhow::Result<Remote> {
-        let file = look_up(&self.0, &parse(name)?, None).await?;
+        let file = look_up(&self.requests, &parse(name)?, None).await?;
         let has_content = !file.name.is_folder() && file.meta().link().is_none();
         anyhow::ensure!(has_content, Failure::Usage(format!("{name} is a folder or a symbolic link")));
         Ok(file)
@@ -239,7 +289,7 @@ impl Client {
 impl std::fmt::Debug for Client {
     /// Shows the addresses, and never the token.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Client").field(&self.0.nodes.to_string()).finish()
+        f.debug_tuple("Client").field(&self.requests.nodes.to_string()).finish()
     }
 }
 

@@ -1,6 +1,6 @@
 //! One version of a stored file, as a lookup or a listing describes it.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use kepler_protocol::api::endpoint::GetFile;
@@ -29,6 +29,8 @@ pub struct Remote {
     pub attributes: Attributes,
     /// How many concurrent versions the name has beside this one.
     pub conflicts: usize,
+    /// When it was written by the node's clock. A lookup knows only the second.
+    pub written: Option<SystemTime>,
     /// How long ago it was written by the node's clock, in whole seconds. Only a lookup knows it.
     pub age: Option<Duration>,
     /// Whether a majority answered the lookup.
@@ -46,6 +48,7 @@ impl Remote {
             content_type: None,
             attributes: Attributes::default(),
             conflicts: 0,
+            written: None,
             age: None,
             is_confirmed: false,
         }
@@ -58,6 +61,7 @@ impl Remote {
             content_type: entry.content_type.clone(),
             attributes: entry.attributes.clone(),
             conflicts: entry.conflicts,
+            written: Some(entry.created_at.into()),
             ..Self::new(entry.name.clone(), Some(version), entry.cid, entry.size)
         }
     }
@@ -83,6 +87,8 @@ impl Remote {
             attributes: parse_attributes(header("kepler-attributes").unwrap_or_default())
                 .ok_or_else(|| invalid("Kepler-Attributes"))?,
             conflicts: header("kepler-conflicts").and_then(|count| count.parse().ok()).unwrap_or(0),
+            // A node leaves the header out during the second of the write.
+            written: date("last-modified").or_else(|| date("date")),
             age: dates.map(|(now, written)| now.duration_since(written).unwrap_or_default()),
             is_confirmed: header("kepler-consistency") == Some("majority"),
         })

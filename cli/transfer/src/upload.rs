@@ -86,7 +86,7 @@ impl Upload {
     }
 
     /// The media type that the file is stored with.
-    fn media_type(&self) -> Option<String> {
+    pub fn media_type(&self) -> Option<String> {
         self.content_type.clone().or_else(|| content_type(&self.name))
     }
 }
