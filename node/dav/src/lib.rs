@@ -43,7 +43,7 @@ use hyper::body::{Frame, Incoming};
 use kepler_http::AuthenticatedRequest;
 use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
-use kepler_http::files::KEPLER_CONSISTENCY;
+use kepler_http::files::{KEPLER_CONSISTENCY, PRIVATE_FILE_CACHING};
 use kepler_http::routes::DRIVE;
 use kepler_service::{Body, Freshness, ReadError, WriteError};
 use parking_lot::Mutex;
@@ -100,10 +100,14 @@ async fn receive(asked: AuthenticatedRequest, head: Parts, body: Incoming) -> Re
         _ => Freshness::Majority,
     };
     let has_read_locally = Arc::clone(&tree.has_read_locally);
+    let is_download = matches!(head.method, Method::GET | Method::HEAD);
     let mut response = dispatch(asked, tree, head, body).await.unwrap_or_else(Failure::into_response);
     let headers = response.headers_mut();
     if has_read_locally.load(Ordering::Relaxed) {
         headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static("local"));
+    }
+    if is_download {
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(PRIVATE_FILE_CACHING));
     }
     // What is stored is data, and never a page of this node.
     let sandbox = HeaderValue::from_static("sandbox; default-src 'none'");

@@ -36,6 +36,9 @@ pub(crate) const KEPLER_SCOPE: HeaderName = HeaderName::from_static(api::SCOPE_H
 const KEPLER_INEXACT: HeaderName = HeaderName::from_static("kepler-inexact");
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
+/// The `Cache-Control` of a stored file that not everybody may read.
+pub const PRIVATE_FILE_CACHING: &str = "private, no-cache, no-transform";
+
 pub(crate) const MAX_PAGE: usize = 1000;
 
 pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::Receipt>, Failure> {
@@ -163,8 +166,12 @@ fn describe(response: &mut Response, file: &OpenFile, public: bool) {
         response.headers_mut().typed_insert(date);
     }
     response.headers_mut().typed_insert(AcceptRanges::bytes());
-    // The file can change at any time, so caches must revalidate.
-    set(response, header::CACHE_CONTROL, if public { "no-cache" } else { "private, no-cache" });
+    // The file can change at any time, so caches must revalidate. Without `no-transform`, Cloudflare rewrites HTML.
+    set(
+        response,
+        header::CACHE_CONTROL,
+        if public { "no-cache, no-transform" } else { PRIVATE_FILE_CACHING },
+    );
     if let Some(content) = &file.version.content {
         set(response, KEPLER_CID, &content.root.to_string());
         let attributes = without_label(content.attributes.clone());

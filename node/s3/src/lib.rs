@@ -160,7 +160,12 @@ impl Door {
         if head.method == Method::OPTIONS {
             return cors::answer_preflight(allowed);
         }
+        let has_signature = is_signed(&head);
         let mut response = self.answer_without_cors(head, body, slot).await;
+        // A CDN would serve its copy after the signature has expired.
+        if has_signature {
+            response.headers_mut().insert("cdn-cache-control", HeaderValue::from_static("no-store"));
+        }
         // A page may fetch what it has shown as an image before, and that copy has no CORS headers.
         response.headers_mut().insert(header::VARY, HeaderValue::from_static("Origin"));
         // If the rules cannot be read, the browser withholds the answer from the page.

@@ -44,6 +44,10 @@ fn describe(asker: &Asker, object: &Object, etag: &str) -> S3Result<HeaderMap> {
             set_header(&mut headers, name, value);
         }
     }
+    // Cloudflare would rewrite it. Clients expect a stored `Cache-Control` back unchanged.
+    if headers.get(header::CONTENT_TYPE).is_some_and(is_html) {
+        headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-transform"));
+    }
     set_header(&mut headers, "etag", format_args!("\"{etag}\""));
     set_header(&mut headers, "last-modified", http_date(file.version.created_at));
     // Stored content is data: no browser may run it.
@@ -63,6 +67,11 @@ fn describe(asker: &Asker, object: &Object, etag: &str) -> S3Result<HeaderMap> {
     let mut not_modified = s3_error!(NotModified);
     not_modified.set_headers(headers);
     Err(not_modified)
+}
+
+fn is_html(content_type: &HeaderValue) -> bool {
+    let content_type = content_type.as_bytes().to_ascii_lowercase();
+    content_type.starts_with(b"text/html") || content_type.starts_with(b"application/xhtml+xml")
 }
 
 /// The bytes of a part. An object whose parts are unknown has one, which is the whole object.

@@ -53,7 +53,7 @@ async fn a_file_goes_in_and_comes_out_with_everything_known_of_it() {
             ("content-security-policy", "sandbox; default-src 'none'"),
             ("x-content-type-options", "nosniff"),
             ("referrer-policy", "no-referrer"),
-            ("cache-control", "no-cache"),
+            ("cache-control", "no-cache, no-transform"),
             ("content-disposition", "inline; filename=\"_+.txt\"; filename*=UTF-8''%C3%A9+.txt"),
         ] {
             assert_eq!(got.header(name), Some(value), "{method} {name}");

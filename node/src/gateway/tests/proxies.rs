@@ -4,6 +4,8 @@ use kepler_base::config::{Anonymous, ApiTokens, ClusterKey, PublicUrl, TrustedPr
 use kepler_http::{Access, AccessControl, Config};
 
 use super::client::{Gateway, p};
+use super::s3_client::S3;
+use super::users::OWNER;
 
 const TOKEN: &str = "0123456789abcdef";
 const BEARER: &str = "Authorization: Bearer 0123456789abcdef";
@@ -132,4 +134,25 @@ async fn an_anonymous_clients_ticket_opens_no_private_file() {
     assert_eq!(gateway.send(&format!("POST /v1/keys HTTP/1.1\r\n{BEARER}"), public).await.status, 200);
     let url = ticket_url(&gateway, "Kepler-Client: test").await;
     assert_eq!(gateway.get(&url).await.problem(), p(401, "unauthorized"));
+}
+
+#[tokio::test]
+async fn a_proxy_may_neither_rewrite_a_stored_page_nor_cache_a_signed_download() {
+    let gateway = Gateway::owned(&["web/plain"]).await;
+    let token = format!("root.{OWNER}");
+    let s3 = S3::with_token(&gateway, &token);
+    s3.ok("PUT /web/page", &["content-type: text/html"], "a").await;
+    s3.ok("PUT /web/cached", &["content-type: text/html", "cache-control: max-age=60"], "a").await;
+    for path in ["/v1/files/web/page", "/dav/web/page"] {
+        let answer = gateway.by(&token, &format!("GET {path}"), "").await;
+        assert_eq!(answer.header("cache-control"), Some("private, no-cache, no-transform"), "{path}");
+    }
+    for (key, caching) in [("page", Some("no-transform")), ("cached", Some("max-age=60")), ("plain", None)] {
+        let signed = s3.send(&format!("GET /web/{key}"), &[], "").await;
+        let presigned = gateway.get(&s3.presigned("GET", &format!("/web/{key}"))).await;
+        for answer in [signed, presigned] {
+            assert_eq!((answer.status, answer.header("cache-control")), (200, caching), "{key}");
+            assert_eq!(answer.header("cdn-cache-control"), Some("no-store"), "{key}");
+        }
+    }
 }
