@@ -57,6 +57,7 @@ use self::roaming::RoamingState;
 pub use self::tls::peer_certificate;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
+use crate::body_limit::BodyLimit;
 use crate::failure::Failure;
 use crate::login::{Login, LoginOptions};
 use crate::notice::{Listener, Notice};
@@ -97,6 +98,8 @@ pub struct Client {
     pub limiter: Option<Arc<Limiter>>,
     /// Whether an upload was refused for room, and no large one has succeeded since.
     pub lacked_room: Arc<AtomicBool>,
+    /// What passes a proxy in time.
+    pub body_limit: Arc<BodyLimit>,
     /// See [`Client::reading_as_of`].
     pub as_of: Option<Arc<Past>>,
     /// See [`Client::warning_on`].
@@ -152,6 +155,7 @@ impl Client {
             last_local_answer: Arc::default(),
             limiter: None,
             lacked_room: Arc::default(),
+            body_limit: Arc::default(),
             as_of: None,
             listener: Arc::new(|_| {}),
             outdated_notice: Arc::new(Once::new()),

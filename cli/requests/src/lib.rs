@@ -9,6 +9,7 @@
 //! | [`login`] | which cluster is asked, and with which credentials |
 //! | [`address`], [`given`] | addresses and names as people type them |
 //! | [`bandwidth`] | the limit for file data |
+//! | [`body_limit`] | the size of a request behind a proxy that limits its time |
 //!
 //! Nothing here prints.
 //!
@@ -16,6 +17,7 @@
 
 pub mod address;
 pub mod bandwidth;
+pub mod body_limit;
 mod client;
 mod condition;
 mod failure;

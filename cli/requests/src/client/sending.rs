@@ -262,12 +262,12 @@ impl Client {
 }
 
 /// Whether a response may be a reverse proxy's report that the node behind it did not answer. A node's own errors are problem
-/// documents, also in the headers of a response to `HEAD`. Cloudflare uses the statuses from 520 on.
+/// documents, also in the headers of a response to `HEAD`. Cloudflare uses the statuses from 520 on, and Traefik 499.
 fn may_be_proxy_outage(response: &Response) -> bool {
     let media_type = response.headers().get(CONTENT_TYPE);
     let is_from_node =
         media_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/problem+json"));
-    matches!(response.status().as_u16(), 502..=504 | 520..=530) && !is_from_node
+    matches!(response.status().as_u16(), 499 | 502..=504 | 520..=530) && !is_from_node
 }
 
 /// Adds to the failure of a request that changes something that it may have been carried out.

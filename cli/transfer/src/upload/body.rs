@@ -16,7 +16,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::bandwidth::Limiter;
-use kepler_requests::{Client, SILENCE};
+use kepler_requests::{Client, ErrorExt as _, SILENCE, body_limit};
 use parking_lot::Mutex;
 use reqwest::Body;
 use tokio::io::AsyncRead;
@@ -124,6 +124,7 @@ struct State {
 pub struct UploadProgress {
     state: Arc<Mutex<State>>,
     bar: ProgressBar,
+    began: Instant,
 }
 
 impl UploadProgress {
@@ -135,7 +136,7 @@ impl UploadProgress {
         let state =
             State { waiting: WaitReason::Node(Instant::now()), sent: 0, broken: None, is_cancelled: false };
         let state = Arc::new(Mutex::new(state));
-        let sending = Self { state: Arc::clone(&state), bar: bar.clone() };
+        let sending = Self { state: Arc::clone(&state), bar: bar.clone(), began: Instant::now() };
         let bar = bar.clone();
         let mut pieces = Box::pin(pieces);
         let stream = stream::poll_fn(move |context| {
@@ -189,6 +190,18 @@ impl UploadProgress {
         let mut state = self.state.lock();
         state.is_cancelled = true;
         state.sent
+    }
+
+    /// Whether the `error` of a body of `length` looks like a proxy's time limit. If so, later requests get smaller.
+    pub fn note_timeout(&self, client: &Client, error: &anyhow::Error, length: u64) -> bool {
+        let Some(failure) = error.failure() else { return false };
+        let state = self.state.lock();
+        // The time for which a node was silent does not count.
+        let moving = match state.waiting {
+            WaitReason::Node(since) => since.duration_since(self.began),
+            WaitReason::Source => self.began.elapsed(),
+        };
+        length > body_limit::MIN_BYTES && client.body_limit.note_failure(failure, state.sent, moving)
     }
 
     pub fn has_stalled(&self) -> bool {

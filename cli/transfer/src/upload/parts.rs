@@ -2,6 +2,8 @@
 //!
 //! An acknowledged part is never sent again. An interrupted upload stays for a week, and storing the same file under the same
 //! name resumes it. A pipe is read a part at a time, so no request is open while it is silent.
+//!
+//! After a proxy's timeout, the upload goes on from its first missing part in smaller ones, one at a time.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,14 +28,14 @@ use tokio::task::spawn_blocking;
 
 use super::body::{Blocks, UploadProgress, in_memory, pieces, read_ranges};
 use super::snapshot::{ChangedFileError, Snapshot};
-use super::{Request, Source};
+use super::{OversizedBodyError, Request, Source};
 use crate::compare::root_of;
 use crate::strays::ATTEMPT;
 
 /// A file from this size on, in bytes, is sent in parts.
 pub const LARGE: u64 = 256 << 20;
 
-/// Bytes of a part, at least.
+/// Bytes of a part, unless the file has too many of them or a proxy limits their time.
 pub const PART: u64 = 32 << 20;
 
 /// Parts on their way at a time.
@@ -45,8 +47,8 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(600);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The CIDs of the parts that the cluster has, by their numbers.
-type SentParts = BTreeMap<u32, ChunkId>;
+/// The CIDs and lengths of the parts that the cluster has, by their numbers.
+type SentParts = BTreeMap<u32, (ChunkId, u64)>;
 
 /// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails, unless
 /// the store has no room for the file or the upload cannot be resumed.
@@ -70,10 +72,24 @@ pub async fn read_part(pipe: &mut (impl tokio::io::AsyncRead + Unpin)) -> io::Re
     Ok(bytes.into())
 }
 
-/// Bytes of a part: a multiple of `unit`, so that the CID is that of a single upload, and enough for [`MAX_PARTS`].
-fn part_length(length: u64, unit: u64) -> u64 {
+/// Bytes of part `number`, if `rest` bytes are left from its start on. It is a multiple of `unit`, so that no chunk spans two
+/// parts. It keeps to `limit` unless the numbers would not suffice.
+fn part_length(number: u32, rest: u64, unit: u64, limit: Option<u64>) -> u64 {
     let unit = unit.max(1);
-    PART.max(length.div_ceil(u64::from(MAX_PARTS))).next_multiple_of(unit)
+    let wanted = match limit {
+        Some(limit) if limit < PART => (limit - limit % unit).max(unit),
+        _ => PART,
+    };
+    let numbers_left = u64::from(MAX_PARTS.saturating_sub(number)) + 1;
+    wanted.max(rest.div_ceil(numbers_left)).next_multiple_of(unit).min(rest)
+}
+
+fn bytes_of(sent: &SentParts) -> u64 {
+    sent.values().map(|(_, length)| length).sum()
+}
+
+fn is_timeout(error: &Error) -> bool {
+    error.is::<OversizedBodyError>()
 }
 
 /// Finds an interrupted upload of this file, or creates one.
@@ -140,7 +156,7 @@ impl Multipart<'_> {
         let upload = self.request.upload;
         let sent = match (&upload.source, length) {
             (Source::File(path), Some(length)) => self.send_file(path, length).await?,
-            (Source::Bytes(bytes), _) => self.send_bytes(bytes).await?,
+            (Source::Bytes(bytes), _) => self.send_bytes(bytes.clone(), SentParts::new()).await?,
             (Source::Piped(first), _) => self.send_stdin(first.clone()).await?,
             (source, _) => bail!("{source} cannot be sent in parts"),
         };
@@ -157,39 +173,29 @@ impl Multipart<'_> {
         if !self.upload.parts.is_empty() {
             bar.set_message(format!("{} (resumed)", upload.name));
         }
-        let part_length = part_length(length, self.upload.part_bytes);
-        let range_of = |number: u32| {
-            let start = u64::from(number - 1) * part_length;
-            start..length.min(start + part_length)
-        };
-        let mut numbers = 1..=u32::try_from(length.div_ceil(part_length)).context("too many parts")?;
-        let mut running = FuturesUnordered::new();
         let mut sent = SentParts::new();
+        let mut resumable = &self.upload.parts[..];
         let outcome = loop {
-            for number in numbers.by_ref().take(AT_ONCE - running.len()) {
-                running.push(self.send_unless_there(number, path, range_of(number)));
-            }
-            match running.next().await {
-                Some(Ok((number, cid))) => drop(sent.insert(number, cid)),
-                Some(Err(error)) if error.is_lack_of_room() => {
-                    // A part that is cut off keeps its room until garbage collection.
-                    while running.next().await.is_some() {}
+            match self.send_rest(path, length, resumable, &mut sent).await {
+                Err(error) if is_timeout(&error) => {
+                    // The parts behind the first gap get other numbers now.
+                    let gap = (1..=MAX_PARTS).find(|number| !sent.contains_key(number)).unwrap_or(MAX_PARTS);
+                    bar.dec(bytes_of(&sent.split_off(&gap)));
+                    resumable = &[];
+                }
+                Err(error) if error.is_lack_of_room() => {
                     return Err(error.context(FileStep::new("put", &upload.name)));
                 }
-                Some(Err(error)) => break Err(error),
-                None => break Ok(()),
+                outcome => break outcome,
             }
         };
-        drop(running);
         // Also after a failure: a file that was cut short is a changed file.
         if let Some(snapshot) = snapshot
             && let Err(error) = snapshot.verify().await
         {
             let error = Error::new(error).context(format!("read {}: nothing was stored", path.display()));
             if ChangedFileError::caused(&error) {
-                bar.dec(
-                    sent.keys().map(|number| range_of(*number)).map(|range| range.end - range.start).sum(),
-                );
+                bar.dec(bytes_of(&sent));
                 self.abort().await;
             }
             return Err(error);
@@ -200,11 +206,66 @@ impl Multipart<'_> {
         Ok(sent)
     }
 
-    async fn send_bytes(&self, bytes: &Bytes) -> Result<SentParts> {
-        let part_length = usize::try_from(part_length(bytes.len() as u64, self.upload.part_bytes))?;
-        let mut sent = SentParts::new();
-        for (number, part) in (1..).zip(bytes.chunks(part_length)) {
-            sent.insert(number, self.send(number, Part::Bytes(bytes.slice_ref(part))).await?);
+    /// Sends the parts of a file that follow those in `sent`. Where an earlier run has stored a part, its length is kept.
+    async fn send_rest(
+        &self,
+        path: &Path,
+        length: u64,
+        resumable: &[api::UploadPart],
+        sent: &mut SentParts,
+    ) -> Result<()> {
+        let mut number = u32::try_from(sent.len())?;
+        let mut start = bytes_of(sent);
+        let mut running = FuturesUnordered::new();
+        loop {
+            let at_once = if self.request.client.body_limit.bytes().is_some() { 1 } else { AT_ONCE };
+            while start < length && running.len() < at_once {
+                number += 1;
+                let rest = length - start;
+                let is_usable = |part: &&api::UploadPart| {
+                    let is_aligned = part.size > 0 && part.size.is_multiple_of(self.upload.part_bytes);
+                    part.size == rest || is_aligned && part.size < rest && number < MAX_PARTS
+                };
+                let there = resumable.iter().find(|part| part.number == number).filter(is_usable);
+                let end = start + there.map_or_else(|| self.part_length(number, rest), |part| part.size);
+                running.push(self.send_unless_there(number, path, start..end, there.map(|part| part.cid)));
+                start = end;
+            }
+            match running.next().await {
+                Some(Ok((number, part))) => drop(sent.insert(number, part)),
+                // A part that is cut off keeps its room until garbage collection, and could arrive after its replacement.
+                Some(Err(error)) if error.is_lack_of_room() || is_timeout(&error) => {
+                    while let Some(outcome) = running.next().await {
+                        sent.extend(outcome.ok());
+                    }
+                    return Err(error);
+                }
+                Some(Err(error)) => return Err(error),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    fn part_length(&self, number: u32, rest: u64) -> u64 {
+        part_length(number, rest, self.upload.part_bytes, self.request.client.body_limit.bytes())
+    }
+
+    /// Sends `bytes` as the parts that follow those in `sent`.
+    async fn send_bytes(&self, mut bytes: Bytes, mut sent: SentParts) -> Result<SentParts> {
+        while !bytes.is_empty() {
+            let number = sent.len() as u32 + 1;
+            ensure!(
+                number <= MAX_PARTS,
+                "the input exceeds {MAX_PARTS} parts, with {} bytes",
+                bytes_of(&sent)
+            );
+            let length = self.part_length(number, bytes.len() as u64);
+            let end = usize::try_from(length)?;
+            match self.send(number, Part::Bytes(bytes.slice(..end))).await {
+                Err(error) if is_timeout(&error) => continue,
+                cid => sent.insert(number, (cid?, length)),
+            };
+            bytes = bytes.slice(end..);
         }
         Ok(sent)
     }
@@ -215,32 +276,34 @@ impl Multipart<'_> {
         let mut sent = SentParts::new();
         let mut bytes = first;
         while !bytes.is_empty() {
-            let number = sent.len() as u32 + 1;
-            ensure!(number <= MAX_PARTS, "the input exceeds {MAX_PARTS} parts of {PART} bytes");
-            sent.insert(number, self.send(number, Part::Bytes(bytes)).await?);
+            sent = self.send_bytes(bytes, sent).await?;
             bytes = read_part(&mut stdin).await.context("read standard input")?;
         }
         Ok(sent)
     }
 
-    /// Sends a part of a file, unless an earlier run has stored the same bytes. Returns its number and its CID.
-    async fn send_unless_there(&self, number: u32, path: &Path, range: Range<u64>) -> Result<(u32, ChunkId)> {
+    /// Sends a part of a file, unless an earlier run has stored the same bytes as `there`. Returns its entry in [`SentParts`].
+    async fn send_unless_there(
+        &self,
+        number: u32,
+        path: &Path,
+        range: Range<u64>,
+        there: Option<ChunkId>,
+    ) -> Result<(u32, (ChunkId, u64))> {
         self.request.snapshot.map(Snapshot::check_metadata).transpose()?;
         let length = range.end - range.start;
-        if let Some(there) =
-            self.upload.parts.iter().find(|part| part.number == number && part.size == length)
-        {
+        if let Some(there) = there {
             let file = path.to_owned();
             let chunk_bytes = self.upload.part_bytes;
-            if there.cid == spawn_blocking(move || cid_of(&file, range.start, length, chunk_bytes)).await?? {
+            if there == spawn_blocking(move || cid_of(&file, range.start, length, chunk_bytes)).await?? {
                 self.request.bar.inc(length);
-                return Ok((number, there.cid));
+                return Ok((number, (there, length)));
             }
         }
-        Ok((number, self.send(number, Part::File(path, range)).await?))
+        Ok((number, (self.send(number, Part::File(path, range)).await?, length)))
     }
 
-    /// Sends one part until a node has taken it. Storing it twice does no harm.
+    /// Sends one part until a node has taken it, or a timeout shows that it should be smaller. Storing it twice does no harm.
     async fn send(&self, number: u32, part: Part<'_>) -> Result<ChunkId> {
         let Request { client, upload, bar, .. } = self.request;
         let reading = || format!("read {}", upload.source);
@@ -259,6 +322,11 @@ impl Multipart<'_> {
             };
             if let Some(error) = sending.broken() {
                 return Err(error).with_context(reading);
+            }
+            // A file may need long parts because of their number.
+            let rest = self.request.length()?.unwrap_or(length);
+            if sending.note_timeout(client, &error, length) && self.part_length(number, rest) < length {
+                return Err(OversizedBodyError::TimedOut.into());
             }
             pause(client, node, error, deadline).await?;
         }
@@ -289,7 +357,8 @@ impl Multipart<'_> {
             Err(error) if error.failure().is_some_and(|failure| failure.can_repeat(true)) => return Ok(()),
             upload => upload?,
         };
-        let is_foreign = |part: &api::UploadPart| sent.get(&part.number).is_some_and(|cid| *cid != part.cid);
+        let is_foreign =
+            |part: &api::UploadPart| sent.get(&part.number).is_some_and(|(cid, _)| *cid != part.cid);
         ensure!(
             !upload.complete && !upload.parts.iter().any(is_foreign),
             "another upload to the same name interfered, and this file was not stored: try again when it has ended"
@@ -324,14 +393,25 @@ mod tests {
     #[test]
     fn parts_are_multiples_of_chunks_and_never_too_many() {
         let chunk = 4 << 20;
-        assert_eq!(part_length(LARGE, chunk), PART);
-        for length in [1 << 40, (1 << 50) + 7] {
-            let part = part_length(length, chunk);
-            assert!(
-                part.is_multiple_of(chunk) && length.div_ceil(part) <= u64::from(MAX_PARTS),
-                "{length}: {part}"
-            );
+        assert_eq!(part_length(1, LARGE, chunk, None), PART);
+        assert_eq!(part_length(1, LARGE, 5 << 20, None), 35 << 20);
+        for limit in [None, Some(1), Some(15 << 20)] {
+            for length in [LARGE + 1, 1 << 40, (1 << 50) + 7] {
+                let mut rest = length;
+                for number in 1..=MAX_PARTS {
+                    let part = part_length(number, rest, chunk, limit);
+                    assert!(part == rest || part.is_multiple_of(chunk), "{length}: {part}");
+                    rest -= part;
+                }
+                assert_eq!(rest, 0, "{length} with {limit:?}");
+            }
         }
-        assert_eq!(part_length(LARGE, 5 << 20), 35 << 20);
+    }
+
+    #[test]
+    fn a_part_keeps_to_the_limit_but_has_a_chunk() {
+        assert_eq!(part_length(1, LARGE, 4 << 20, Some(15 << 20)), 12 << 20);
+        assert_eq!(part_length(1, LARGE, 8 << 20, Some(4 << 20)), 8 << 20);
+        assert_eq!(part_length(1, LARGE, 4 << 20, Some(LARGE)), PART);
     }
 }

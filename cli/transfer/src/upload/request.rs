@@ -45,7 +45,7 @@ pub enum Change {
     },
 }
 
-/// A body that is longer than a part did not reach the node, and nothing was stored.
+/// A large body did not reach the node, and nothing was stored.
 ///
 /// [`Request::send`] returns this only for a patch. The caller can send the whole file instead, which goes in parts.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +55,8 @@ pub enum OversizedBodyError {
     /// A proxy that closes the connection at once resets it, and its 413 is lost.
     #[error("the connection was closed during the upload")]
     CutOff,
+    #[error("a proxy ended the request because it took too long")]
+    TimedOut,
 }
 
 impl OversizedBodyError {
@@ -90,26 +92,31 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Sends it to one node. A source that is large, or too large for a proxy, goes in parts, each to whichever node answers.
+    /// Sends it to one node. A source that is large, or too large or too slow for a proxy, goes in parts, each to whichever node answers.
     ///
     /// # Errors
     /// The request fails or stalls; or the source cannot be read, and nothing was stored.
     pub async fn send(self) -> Result<Receipt> {
         let length = self.length()?;
-        if self.is_multipart()? {
+        let is_patch = matches!(self.change, Change::Ranges { size, .. } if length != Some(*size));
+        let can_split = !is_patch && !matches!(self.change, Change::Append { .. });
+        if self.is_multipart()? || can_split && self.exceeds_body_limit(length) {
             return Box::pin(parts::store(self, length)).await;
         }
         let error = match self.send_in_one_request(length).await {
             Ok(receipt) => return Ok(receipt),
             Err(error) => error,
         };
-        let is_patch = matches!(self.change, Change::Ranges { size, .. } if length != Some(*size));
         match error.downcast_ref::<OversizedBodyError>() {
             Some(_) if !is_patch => Box::pin(parts::store(self, length)).await,
             // A node that dies closes the connection too, and the whole file may be far larger than the patch.
             Some(OversizedBodyError::CutOff) => self.send_in_one_request(length).await,
             _ => Err(error),
         }
+    }
+
+    fn exceeds_body_limit(self, length: Option<u64>) -> bool {
+        length.zip(self.client.body_limit.bytes()).is_some_and(|(length, limit)| length > limit)
     }
 
     async fn send_in_one_request(self, length: Option<u64>) -> Result<Receipt> {
@@ -173,6 +180,15 @@ impl Request<'_> {
         if let Some(error) = sending.broken() {
             // The node was not to blame.
             return Err(error).with_context(|| format!("read {}: nothing was stored", upload.source));
+        }
+        if let Err(error) = &receipt
+            && !matches!(change, Change::Append { .. })
+            && sending.note_timeout(client, error, length.unwrap_or(0))
+            && self.exceeds_body_limit(length)
+            // A body that was sent to its end may have been stored. The attempt that settles this goes in parts.
+            && (error.effect() == Effect::NotApplied || Some(sending.cancel()) < length)
+        {
+            return Err(OversizedBodyError::TimedOut.into());
         }
         if let Err(error) = &receipt
             && let Some(length) = length

@@ -5,8 +5,8 @@
  */
 import { api, ApiError, type Durability, type FileEntry, type Head, type Receipt } from '$lib/api';
 import { PageSender, SMALL_BYTES } from '$lib/api/pages';
-import { LARGE_BYTES, uploadInParts } from '$lib/api/parts';
-import { upload, type UploadOptions } from '$lib/api/upload';
+import { uploadFile } from '$lib/api/parts';
+import type { UploadOptions } from '$lib/api/upload';
 import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/meta';
 import { isVisual, kindOf, typeOf } from '$lib/format/kind';
@@ -280,7 +280,7 @@ class Uploads {
 			if (receipt) return receipt;
 			await this.#slots.acquire(options.signal);
 		}
-		return file.size >= LARGE_BYTES ? uploadInParts(options) : upload(options);
+		return uploadFile(options);
 	}
 
 	/** Sends a file, or returns why it was not sent. `unconfirmed` is a version with its content but no receipt, which it replaces. */
