@@ -6,7 +6,7 @@ use kepler_base::config::Config;
 use kepler_base::telemetry;
 use kepler_node::node::{Node, accepted_keys};
 use kepler_service::Limits;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 fn main() -> ExitCode {
@@ -50,37 +50,49 @@ fn advice(error: &anyhow::Error) -> &'static str {
 fn run(config: Config) -> anyhow::Result<()> {
     telemetry::init_logging(config.logs.format, &config.logs.filter, config.logs.journal.as_deref())?;
     config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    kepler_media::Sandbox::default().probe();
-    kepler_ciphers::set_default_provider();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
-        let stop = CancellationToken::new();
-        // Before anything else: a hangup that comes early must not end the process.
+        // Before anything else: an early hangup must not end the process, and PID 1 gets no signal that it does not handle.
         let hangup = signal(SignalKind::hangup())?;
+        let signals = [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?];
+        let started = CancellationToken::new();
+        let stop = CancellationToken::new();
+        tokio::spawn(stop_on_signal(signals, started.clone(), stop.clone()));
+
+        kepler_media::Sandbox::default().probe();
+        kepler_ciphers::set_default_provider();
         let files = config.security.files.clone();
-        let node = Node::start(config, Limits::default(), stop.clone()).await?;
+        let node = Node::start(config, Limits::default(), stop).await?;
+        started.cancel();
         node.follow_secrets(files, hangup);
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        tokio::spawn(async move {
-            let mut told = async || {
-                tokio::select! {
-                    _ = terminate.recv() => {}
-                    _ = interrupt.recv() => {}
-                }
-            };
-            told().await;
-            stop.cancel();
-            tracing::info!("shutting down: finishing running requests; a second signal exits immediately");
-            told().await;
-            // Nothing is lost: what was acknowledged is durable, and the next start closes the rest.
-            tracing::warn!("second signal: exiting immediately");
-            telemetry::close_logs(None);
-            std::process::exit(1);
-        });
         // On a worker: from this thread each connection would have to wake one.
         tokio::spawn(node.run()).await?
     })
+}
+
+/// Stops the node in order at the first signal. It exits at once at a second one, or if the node has not started yet.
+///
+/// That loses nothing: what was acknowledged is durable, and the next start closes the rest.
+async fn stop_on_signal(signals: [Signal; 2], started: CancellationToken, stop: CancellationToken) {
+    let [mut terminate, mut interrupt] = signals;
+    let mut next_signal = async || {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    };
+    next_signal().await;
+    if !started.is_cancelled() {
+        tracing::info!("stopped during the start");
+        telemetry::close_logs(None);
+        std::process::exit(0);
+    }
+    stop.cancel();
+    tracing::info!("shutting down: finishing running requests; a second signal exits immediately");
+    next_signal().await;
+    tracing::warn!("second signal: exiting immediately");
+    telemetry::close_logs(None);
+    std::process::exit(1);
 }
 
 /// Keeps buffers of a few MiB on the heap and the heap's end with the process.

@@ -54,3 +54,24 @@ impl Interruptions {
         INTERRUPTED
     }
 }
+
+/// Makes these signals end a container's first process too, even while it blocks. The kernel drops a signal to PID 1 that has
+/// no handler.
+///
+/// # Errors
+/// The handlers cannot be installed.
+pub fn exit_on_interruption_as_init() -> io::Result<()> {
+    if std::process::id() != 1 {
+        return Ok(());
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let mut interruptions = {
+        let _entered = runtime.enter();
+        Interruptions::listen()?
+    };
+    let wait = move || {
+        runtime.block_on(interruptions.next());
+        std::process::exit(0)
+    };
+    std::thread::Builder::new().name("signals".to_owned()).spawn(wait).map(drop)
+}

@@ -24,6 +24,7 @@ use super::{join_request, random, rejoin, take_welcome};
 
 /// Returns only if the node cannot be started.
 pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
+    kepler_local::platform::signals::exit_on_interruption_as_init()?;
     if variable("INVITATION_FILE").is_some() {
         output.note("INVITATION_FILE has no effect: set INVITATION to the invitation itself");
     }
