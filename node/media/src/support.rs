@@ -60,6 +60,11 @@ impl Sandbox {
         *due = Some(Instant::now() + if rendered.is_ok() { SUCCESS_HOLDS } else { FAILURE_HOLDS });
     }
 
+    /// Whether [`Sandbox::probe`] has found that no other program can run here.
+    pub fn lacks_confinement(&self) -> bool {
+        CONFINEMENT_FAULT.get().is_some()
+    }
+
     /// What cannot be rendered with the programs that are installed now.
     pub fn unrendered(&self) -> Vec<UnsupportedKinds> {
         let mut found = Vec::from_iter(CONFINEMENT_FAULT.get().map(|fault| UnsupportedKinds {

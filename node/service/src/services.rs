@@ -5,6 +5,7 @@ mod chores;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use futures::future::BoxFuture;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
@@ -152,6 +153,11 @@ impl Services {
         tasks.spawn_worker(self.mass_deletions.clone().worker());
         self.sweeper.spawn_workers();
         chores::spawn(self, handles);
+    }
+
+    /// Renders a thumbnail for another member. Returns the encoded answer, or `None` if `call` asks for something else.
+    pub fn answer_thumbnail_request<'a>(&'a self, call: &'a [u8]) -> BoxFuture<'a, Option<Vec<u8>>> {
+        Box::pin(browsing::thumbnails::remote::answer(&self.files, &self.thumbnails, call))
     }
 
     /// Waits until the writes in progress have ended.

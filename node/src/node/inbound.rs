@@ -78,6 +78,8 @@ async fn answer_operator(call: Inbound, services: Arc<Services>) {
         minicbor::to_vec(services.discards.answer(request).await)
     } else if let Ok(request) = minicbor::decode::<RoundRequest>(&call.body) {
         minicbor::to_vec(services.lock_out_rounds.answer(call.from.key, request).await)
+    } else if let Some(answer) = services.answer_thumbnail_request(&call.body).await {
+        Ok(answer)
     } else {
         debug!(peer = %call.from.node, "unknown peer request");
         return;

@@ -131,3 +131,6 @@ pub const FITNESS: Level = 11;
 
 /// A member takes new secrets from the rounds of a lock-out.
 pub const LOCK_OUT: Level = 11;
+
+/// A member renders a thumbnail for one that cannot.
+pub const REMOTE_THUMBNAILS: Level = 11;

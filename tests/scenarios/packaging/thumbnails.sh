@@ -26,10 +26,11 @@ if is_real_root; then
   user=(--reuid nobody --regid "$(id -g nobody)" --clear-groups)
 fi
 install "$built/kepler-node" .
+key=$("$built/kepler" key generate)
 # Like the systemd unit's User, NoNewPrivileges and CapabilityBoundingSet.
 # The node decodes at a low priority. With autogroups, a session of its own keeps other programs from starving that.
 setsid setpriv "${user[@]}" --no-new-privs --bounding-set -all \
-  env -i PATH="$work/bin" NODE_ID=a DATA_DIR="$work/data" REPLICATION_FACTOR=1 ./kepler-node >node.log 2>&1 &
+  env -i PATH="$work/bin" CLUSTER_KEY="$key" NODE_ID=a DATA_DIR="$work/data" REPLICATION_FACTOR=1 ./kepler-node >node.log 2>&1 &
 url=http://127.0.0.1:3000
 eventually curl -fsS $url/readyz
 # An upgrade replaces the file of a running node.
@@ -79,3 +80,15 @@ for size in small large; do
   [ "$(thumbnail "IMG_1.HEIC?size=$size")" = "200 image/jpeg" ] || fail "$size: $(<answer)"
 done
 ok "a HEIC photo gets both thumbnails after its upload"
+
+env -i PATH=/nowhere CLUSTER_KEY="$key" NODE_ID=b DATA_DIR="$work/other" REPLICATION_FACTOR=1 SEEDS=127.0.0.1:4000 \
+  HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001 "$built/kepler-node" >other.log 2>&1 &
+url=http://127.0.0.1:3001
+has_thumbnail() { [ "$(thumbnail "$1")" = "200 image/jpeg" ]; }
+eventually has_thumbnail page.pdf
+eventually has_thumbnail page.pdf
+counted fetched 1 || fail "the other node's thumbnail is not cached"
+echo '%PDF-1.4 damaged' | curl -fsS -o /dev/null --retry 20 -X PUT --data-binary @- $url/v1/files/damaged.pdf
+is_damaged() { [[ $(thumbnail "$1") == 422* && $(<answer) == *'"damaged"'* ]]; }
+eventually is_damaged damaged.pdf
+ok "a node without the programs asks one that has them"

@@ -1,4 +1,5 @@
-//! Thumbnails, made on demand and cached by CID on the node that was asked.
+//! Thumbnails, made on demand and cached by CID on the node that was asked. A node that lacks a decoder
+//! [asks another](remote).
 //!
 //! Each stage is bounded: the requests that wait, the bytes of the images that are loaded, the threads that decode, the
 //! memory that they use, and the child processes. Decoding runs at a low priority, so transfers keep their throughput.
@@ -6,6 +7,7 @@
 mod ahead;
 mod cache;
 mod entry;
+pub(crate) mod remote;
 
 use std::io;
 use std::path::PathBuf;
@@ -29,6 +31,7 @@ use tracing::{debug, warn};
 use self::ahead::PhotoQueue;
 pub use self::ahead::Prerenderer;
 use self::cache::Cache;
+use self::remote::RemoteRenderers;
 use crate::{OpenFile, ReadError};
 
 /// The largest image file that this process decodes, and the bytes of all images that are loaded at once.
@@ -61,7 +64,7 @@ pub enum ThumbnailError {
     #[error("this file has no thumbnail: {0}")]
     None(#[from] NoThumbnail),
     /// The queue is full.
-    #[error("{MAX_WAITING} thumbnails are already waiting on this node")]
+    #[error("too many thumbnails are waiting to be rendered")]
     Busy,
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -87,6 +90,9 @@ pub struct Thumbnails {
     decoding: Budget,
     children: Arc<Semaphore>,
     sandbox: Sandbox,
+    remote: RemoteRenderers,
+    /// Limits the requests to other members, as `children` does the local work.
+    remote_requests: Semaphore,
     has_cache: bool,
     uploaded: PhotoQueue,
     outcomes: Family<[(&'static str, &'static str); 1], Counter>,
@@ -116,11 +122,13 @@ impl Thumbnails {
             decoding: Budget::new(DECODING_BYTES),
             children: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_CHILDREN))),
             sandbox: Sandbox::default(),
+            remote: RemoteRenderers::new(handles),
+            remote_requests: Semaphore::new(MAX_CHILDREN),
             has_cache: cache_bytes > 0,
             uploaded: PhotoQueue::default(),
             outcomes,
         };
-        for outcome in ["cached", "rendered", "refused", "busy", "prepared", "skipped"] {
+        for outcome in ["cached", "rendered", "fetched", "refused", "busy", "prepared", "skipped"] {
             thumbnails.outcomes.get_or_create(&[("outcome", outcome)]).inc_by(0);
         }
         thumbnails
@@ -155,6 +163,39 @@ impl Thumbnails {
     }
 
     async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize, nice: i32) -> ThumbnailResult {
+        match self.find_or_render_locally(file, size, nice).await {
+            Err(ThumbnailError::None(
+                lack @ (NoThumbnail::NeedsSandbox | NoThumbnail::NeedsProgram { .. }),
+            )) => self.fetch(file, size, lack).await,
+            found => found,
+        }
+    }
+
+    /// Gets a thumbnail from another member, and caches it. If none can render it, the error is this node's `lack`.
+    async fn fetch(&self, file: &OpenFile, size: ThumbnailSize, lack: NoThumbnail) -> ThumbnailResult {
+        let content = file.version.content.as_ref().ok_or(lack)?;
+        let _waiting = self.waiting.try_acquire().map_err(|_| ThumbnailError::Busy)?;
+        let _asking = self.remote_requests.acquire().await.expect("never closed");
+        let nodes = self.remote.candidates(content.root);
+        let jpeg = self.remote.render(nodes, &file.version, size).await?.ok_or(lack)??;
+        if !self.is_nearly_full().await {
+            let cache = self.cache.clone();
+            let key = entry::key(content, size);
+            let value = jpeg.clone();
+            let caching = tokio::task::spawn_blocking(move || cache.put(&key, &value));
+            if let Err(error) = caching.await.map_err(io::Error::other)? {
+                warn!(%error, "could not cache a thumbnail");
+            }
+        }
+        Ok((jpeg, "fetched"))
+    }
+
+    async fn find_or_render_locally(
+        &self,
+        file: &OpenFile,
+        size: ThumbnailSize,
+        nice: i32,
+    ) -> ThumbnailResult {
         let content = file.version.content.as_ref().filter(|content| content.size > 0);
         let content = content.ok_or(NoThumbnail::Unsupported)?;
         let key = entry::key(content, size);
@@ -176,6 +217,10 @@ impl Thumbnails {
             }
         }
         let converter = Converter::new(&self.sandbox, format)?;
+        // The built-in decoders need no Landlock.
+        if !matches!(format, Format::Jpeg | Format::Image(_)) && self.sandbox.lacks_confinement() {
+            return Err(NoThumbnail::NeedsSandbox.into());
+        }
         let permit = self.children.clone().acquire_owned().await.expect("never closed");
         // Another request may have made it meanwhile.
         if let Some(cached) = self.cached(&key).await.filter(is_final) {

@@ -288,7 +288,7 @@ async fn any_confirms(answers: impl Stream<Item = Option<bool>>) -> Result<bool,
 }
 
 /// Asks another member, and returns its encoded answer.
-pub(super) async fn send_question(
+pub(crate) async fn send_question(
     swarm: &swarm::Handle,
     node: NodeId,
     question: impl minicbor::Encode<()>,

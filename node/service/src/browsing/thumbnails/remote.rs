@@ -1,0 +1,173 @@
+//! Has another member render a thumbnail for which this machine lacks the decoder or the sandbox.
+//!
+//! The request shares `/kepler/operations/1` with [`kepler_api::wire`], and so uses another index. The asking node has checked
+//! the client's permission. The other member reads the file itself, and never passes the request on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kepler_media::{NoThumbnail, RenderResult, ThumbnailSize};
+use kepler_net::swarm::{self, PeerError, Refusal};
+use kepler_replication::Handles;
+use kepler_types::chunk::ChunkId;
+use kepler_types::fitness::Grade;
+use kepler_types::level;
+use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use kepler_types::version::{Dot, Version};
+use kepler_types::view::View;
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+use tokio::sync::watch;
+use tracing::debug;
+
+use super::{NICE, ThumbnailError, Thumbnails};
+use crate::files::Files;
+use crate::storage::members::send_question;
+
+/// The most members that are asked for one thumbnail.
+const MAX_ASKED: usize = 8;
+
+/// A member that is still rendering says after 30 s that it is busy. It goes on, and caches the result for the next request.
+const ANSWER_WITHIN: Duration = Duration::from_secs(35);
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+enum ThumbnailRequest {
+    #[n(100)]
+    Render {
+        #[n(0)]
+        name: Name,
+        #[n(1)]
+        version: Dot,
+        #[n(2)]
+        is_large: bool,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+enum ThumbnailAnswer {
+    #[n(0)]
+    Jpeg(#[n(0)] ByteVec),
+    /// The member lacks the decoder too, or cannot read the file.
+    #[n(1)]
+    Unable,
+    #[n(2)]
+    Busy,
+    /// No member would do better with this file.
+    #[n(3)]
+    Undecodable,
+    #[n(4)]
+    TooLarge,
+}
+
+/// The asking side.
+pub(super) struct RemoteRenderers {
+    me: NodeId,
+    swarm: swarm::Handle,
+    view: watch::Receiver<Arc<View>>,
+}
+
+impl RemoteRenderers {
+    pub fn new(handles: &Handles) -> Self {
+        Self { me: handles.me, swarm: handles.swarm.clone(), view: handles.view.clone() }
+    }
+
+    /// The members to ask for the content `root`. All nodes use the same order, so one member's cache serves them all.
+    pub fn candidates(&self, root: ChunkId) -> Vec<NodeId> {
+        let view = self.view.borrow();
+        let mut nodes = view.ring().owners(root.key(), view.members().count());
+        nodes.retain(|node| {
+            let understands = view.member(node).is_some_and(|member| {
+                member.state.is_reachable() && member.metadata.level >= level::REMOTE_THUMBNAILS
+            });
+            *node != self.me && understands && view.fitness(node).grade() != Grade::Unfit
+        });
+        nodes.truncate(MAX_ASKED);
+        nodes
+    }
+
+    /// The result of the first of `nodes` that has the decoder, if any has.
+    pub async fn render(
+        &self,
+        nodes: Vec<NodeId>,
+        version: &Version,
+        size: ThumbnailSize,
+    ) -> Result<Option<RenderResult>, ThumbnailError> {
+        let is_large = size == ThumbnailSize::Large;
+        let request = ThumbnailRequest::Render { name: version.name.clone(), version: version.dot, is_large };
+        for peer in nodes {
+            let answer = match send_question(&self.swarm, peer, request.clone(), ANSWER_WITHIN).await {
+                Ok(answer) => minicbor::decode(&answer).unwrap_or(ThumbnailAnswer::Unable),
+                Err(PeerError::Refused(Refusal::Busy)) => ThumbnailAnswer::Busy,
+                Err(error) => {
+                    debug!(%peer, %error, "could not ask a peer for a thumbnail");
+                    ThumbnailAnswer::Unable
+                }
+            };
+            match answer {
+                ThumbnailAnswer::Jpeg(jpeg) => return Ok(Some(Ok(jpeg.into()))),
+                ThumbnailAnswer::Undecodable => return Ok(Some(Err(NoThumbnail::DecoderFailed))),
+                ThumbnailAnswer::TooLarge => return Ok(Some(Err(NoThumbnail::TooManyBytes))),
+                ThumbnailAnswer::Busy => return Err(ThumbnailError::Busy),
+                ThumbnailAnswer::Unable => {}
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The encoded answer to another member's call, or `None` if that is no request for a thumbnail.
+pub(crate) async fn answer(files: &Files, thumbnails: &Thumbnails, call: &[u8]) -> Option<Vec<u8>> {
+    let ThumbnailRequest::Render { name, version, is_large } = minicbor::decode(call).ok()?;
+    let size = if is_large { ThumbnailSize::Large } else { ThumbnailSize::Small };
+    let rendered = match files.open(&name, Some(version)).await {
+        Ok(file) => thumbnails.find_or_render_locally(&file, size, NICE).await,
+        Err(error) => Err(error.into()),
+    };
+    let answer = match rendered {
+        Ok((jpeg, outcome)) => {
+            thumbnails.count(outcome);
+            ThumbnailAnswer::Jpeg(jpeg.into())
+        }
+        Err(ThumbnailError::None(cause)) => match cause {
+            NoThumbnail::NeedsProgram { .. } | NoThumbnail::NeedsSandbox => ThumbnailAnswer::Unable,
+            NoThumbnail::TooManyBytes | NoThumbnail::TooManyPixels => ThumbnailAnswer::TooLarge,
+            NoThumbnail::Unsupported | NoThumbnail::Damaged | NoThumbnail::DecoderFailed => {
+                ThumbnailAnswer::Undecodable
+            }
+        },
+        Err(ThumbnailError::Busy) => ThumbnailAnswer::Busy,
+        Err(ThumbnailError::Read(error)) => {
+            debug!(%error, "could not read a file for a peer's thumbnail");
+            ThumbnailAnswer::Unable
+        }
+    };
+    Some(minicbor::to_vec(answer).expect("writing to memory cannot fail"))
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_api::wire::Question;
+    use kepler_testkit::vectors::{self, MESSAGES};
+
+    use super::*;
+
+    fn hold<T: Encode<()> + for<'b> Decode<'b, ()> + std::fmt::Debug + PartialEq>(
+        place: &str,
+        examples: &[T],
+    ) {
+        let write = |message: &T| minicbor::to_vec(message).unwrap();
+        let kind = |message: &T| format!("{message:?}");
+        vectors::hold(MESSAGES, place, examples, kind, write, |bytes| minicbor::decode(bytes).ok());
+    }
+
+    #[test]
+    fn the_messages_keep_their_bytes_and_are_not_taken_for_others() {
+        use ThumbnailAnswer::{Busy, Jpeg, TooLarge, Unable, Undecodable};
+        let version = "a.0000000000000001.1".parse().unwrap();
+        let request = ThumbnailRequest::Render { name: "a".parse().unwrap(), version, is_large: true };
+        assert!(minicbor::decode::<Question>(&minicbor::to_vec(&request).unwrap()).is_err());
+        hold("thumbnail.request", &[request]);
+        hold("thumbnail.answer", &[Jpeg(vec![0xff].into()), Unable, Busy, Undecodable, TooLarge]);
+    }
+}
