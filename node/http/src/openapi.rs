@@ -32,6 +32,8 @@ pub(crate) fn document(handlers: &[Handler]) -> Value {
         let path = paths.entry(handler.operation.path).or_insert_with(|| json!({}));
         path[handler.operation.method.as_str().to_lowercase()] = describe(handler, &mut schemas);
     }
+    let mut definitions = schemas.take_definitions(true);
+    definitions.values_mut().for_each(flatten_enum);
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -43,10 +45,27 @@ pub(crate) fn document(handlers: &[Handler]) -> Value {
         "paths": paths,
         "components": {
             "responses": { "Problem": problem },
-            "schemas": schemas.take_definitions(true),
+            "schemas": definitions,
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
         },
     })
+}
+
+/// Rewrites a choice between documented words as an `enum`. Generators misread a `oneOf` of constants.
+fn flatten_enum(schema: &mut Value) {
+    let Some(variants) = schema["oneOf"].as_array() else { return };
+    let Some(words) = variants.iter().map(|variant| variant["const"].as_str()).collect::<Option<Value>>()
+    else {
+        return;
+    };
+    let meanings: Value =
+        variants.iter().map(|variant| variant["description"].as_str().unwrap_or_default()).collect();
+    if let Some(fields) = schema.as_object_mut() {
+        fields.remove("oneOf");
+        fields.insert("type".to_owned(), "string".into());
+        fields.insert("enum".to_owned(), words);
+        fields.insert("x-enum-descriptions".to_owned(), meanings);
+    }
 }
 
 fn describe(handler: &Handler, schemas: &mut SchemaGenerator) -> Value {
@@ -58,6 +77,7 @@ fn describe(handler: &Handler, schemas: &mut SchemaGenerator) -> Value {
     });
     let mut described = json!({
         "operationId": operation.id,
+        "tags": [operation.tag()],
         "summary": summary,
         "parameters": parameters.chain(headers).collect::<Value>(),
         "responses": responses(handler, schemas),
@@ -107,17 +127,33 @@ fn parameter(operation: &Operation, parameter: &Parameter) -> Value {
 fn responses(handler: &Handler, schemas: &mut SchemaGenerator) -> Value {
     let operation = handler.operation;
     let takes = |name: &str| operation.headers.iter().any(|header| header.name == name);
-    let mut responses = json!({ "default": { "$ref": "#/components/responses/Problem" } });
+    // Not `default`: a generator that does not know a success's media type would parse that response as a problem.
+    let problem = json!({ "$ref": "#/components/responses/Problem" });
+    let mut responses = json!({ "4XX": problem, "5XX": problem });
     let mut success = json!({ "description": operation.success });
     if let Some((media_type, schema)) = (handler.response)(schemas) {
         success["content"] = json!({ operation.media_type.unwrap_or(media_type): { "schema": schema } });
+        // Some generators know no wildcard.
+        if operation.media_type == Some("*/*") {
+            success["content"][media_type] = json!({ "schema": schema });
+        }
+    }
+    for header in operation.response_headers {
+        success["headers"][header.name] = response_header(header.doc);
     }
     if takes("Range") {
-        responses["206"] = json!({ "description": "The requested range.", "content": success["content"] });
+        let mut partial = success.clone();
+        partial["description"] = "The requested range.".into();
+        partial["headers"]["Content-Range"] = response_header("`bytes FIRST-LAST/SIZE`.");
+        responses["206"] = partial;
     }
     if operation.method == Method::Get && takes("If-None-Match") {
         responses["304"] = json!({ "description": "The client's cached copy is current." });
     }
     responses[operation.status.to_string()] = success;
     responses
+}
+
+fn response_header(doc: &str) -> Value {
+    json!({ "description": doc, "schema": { "type": "string" } })
 }

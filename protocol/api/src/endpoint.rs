@@ -106,6 +106,7 @@ macro_rules! endpoint {
         impl $crate::endpoint::Endpoint for $name {
             const OPERATION: $crate::endpoint::Operation = $crate::endpoint::Operation {
                 id: stringify!($name),
+                module: module_path!(),
                 doc: concat!($($doc, "\n"),+),
                 method: $crate::endpoint::Method::$method,
                 path: $path,

@@ -36,10 +36,8 @@ fn describe(operation: &Value) -> String {
             text += &code_block("json", &example.to_string());
         }
     }
-    // The default response is the same for all routes: a problem.
-    for (status, response) in
-        members(&operation["responses"]).filter(|(status, _)| status.as_str() != "default")
-    {
+    // The responses 4XX and 5XX are the same for all routes: a problem.
+    for (status, response) in members(&operation["responses"]).filter(|(status, _)| !status.ends_with("XX")) {
         text += &format!("- **{status}**");
         for (media_type, content) in members(&response["content"]) {
             text += &format!(" {}", body(media_type, content));

@@ -20,8 +20,8 @@ pub fn page(document: &Value) -> String {
 
 fn describe(schema: &Value) -> String {
     let mut text = paragraphs(string(&schema["description"]));
-    let (words, forms): (Vec<&Value>, Vec<&Value>) =
-        variants(schema).partition(|variant| variant.get("const").is_some());
+    let words: Vec<_> = items(&schema["enum"]).zip(items(&schema["x-enum-descriptions"])).collect();
+    let forms: Vec<&Value> = variants(schema).collect();
     let has_fields = schema.get("properties").is_some();
     if schema.get("$ref").is_some() {
         text += &format!("It has the fields of {}.\n\n", type_name(schema));
@@ -36,7 +36,10 @@ fn describe(schema: &Value) -> String {
         [format!("`{name}`"), kind, description(field)]
     });
     text += &table(["field", "type", "meaning"], fields);
-    text += &table(["value", "meaning"], words.into_iter().map(|word| [type_name(word), description(word)]));
+    text += &table(
+        ["value", "meaning"],
+        words.into_iter().map(|(word, meaning)| [literal(word), inline(string(meaning))]),
+    );
     for (index, form) in forms.into_iter().enumerate() {
         let label = match form["properties"]["type"].get("const") {
             Some(tag) => literal(tag),

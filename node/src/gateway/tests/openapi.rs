@@ -81,3 +81,31 @@ async fn the_description_has_typed_parameters_and_says_what_each_response_means(
     assert_eq!(durability.get("required"), None);
     assert_eq!(description["paths"]["/v1/search"]["get"]["parameters"][0]["required"], true);
 }
+
+#[tokio::test]
+async fn the_description_has_tags_plain_enums_and_the_headers_of_responses() {
+    let gateway = Gateway::start(Config::default()).await;
+    let description = gateway.get("/v1/openapi.json").await.json();
+    for (name, schema) in description["components"]["schemas"].as_object().unwrap() {
+        let mut variants = schema["oneOf"].as_array().into_iter().flatten();
+        assert!(variants.all(|variant| variant.get("const").is_none()), "{name}");
+    }
+    let put = gateway.put("/v1/files/a%2Fb", vec![0]).await;
+    for (path, method, answer) in [
+        ("/v1/files/{name}", "put", put),
+        ("/v1/files/{name}", "get", gateway.get("/v1/files/a/b").await),
+        ("/v1/files", "get", gateway.get("/v1/files").await),
+        ("/v1/archive/{folder}", "get", gateway.get("/v1/archive/a%2F").await),
+    ] {
+        let call = &description["paths"][path][method];
+        assert_eq!((answer.status, &call["tags"]), (200, &json!(["files"])), "{method} {path}");
+        for header in ["ETag", "Location", "Kepler-Cid", "Kepler-Consistency"] {
+            let is_declared = call["responses"]["200"]["headers"].get(header).is_some();
+            assert_eq!(
+                answer.header(&header.to_lowercase()).is_some(),
+                is_declared,
+                "{method} {path}: {header}"
+            );
+        }
+    }
+}

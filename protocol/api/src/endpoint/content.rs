@@ -60,7 +60,7 @@ impl<T: JsonSchema> Content for Lines<T> {
 
 impl Content for Raw {
     fn describe(_: &mut SchemaGenerator) -> Option<(&'static str, Schema)> {
-        Some(("application/octet-stream", Schema::default()))
+        Some(("application/octet-stream", json_schema!({ "type": "string", "format": "binary" })))
     }
 }
 

@@ -3,7 +3,10 @@
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 
-use super::operation::{ATTRIBUTES, CONTENT_TYPE, IF_ABSENT, IF_CHANGED, IF_MATCH, RANGE, SYNC_REPORT};
+use super::operation::{
+    ATTRIBUTES, CONSISTENCY, CONTENT_TYPE, DISPOSITION, ETAG, FILE_HEADERS, IF_ABSENT, IF_CHANGED, IF_MATCH,
+    RANGE, RECEIPT_HEADERS, SCOPE, SYNC_REPORT,
+};
 use super::{Form, Json, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
 
@@ -29,6 +32,7 @@ endpoint! {
         pub as_of: Option<String>,
     }
     Get "/v1/files": Nothing => Json<api::Listing>,
+    response_headers: &[CONSISTENCY, SCOPE],
     success: "One page of names.",
 }
 
@@ -52,6 +56,8 @@ endpoint! {
     Get "/v1/files/{name}": Nothing => Raw,
     headers: &[RANGE, IF_MATCH, IF_CHANGED],
     serves_content: true,
+    response_headers: FILE_HEADERS,
+    media_type: Some("*/*"),
     success: "The file's content.",
 }
 
@@ -74,6 +80,7 @@ endpoint! {
     }
     Put "/v1/files/{name}": Raw => Json<api::Receipt>,
     headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT],
+    response_headers: RECEIPT_HEADERS,
     success: "The file is stored at the requested durability.",
 }
 
@@ -95,6 +102,7 @@ endpoint! {
     }
     Patch "/v1/files/{name}": Raw => Json<api::Receipt>,
     headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT],
+    response_headers: RECEIPT_HEADERS,
     success: "The new version is stored at the requested durability.",
 }
 
@@ -171,6 +179,7 @@ endpoint! {
     }
     Get "/v1/changes": Nothing => Json<api::ChangePage>,
     headers: &[SYNC_REPORT],
+    response_headers: &[CONSISTENCY, SCOPE],
     success: "The current state of the changed names, and the next cursor.",
 }
 
@@ -188,6 +197,7 @@ endpoint! {
         pub limit: Option<usize>,
     }
     Get "/v1/recent-files": Nothing => Json<api::RecentFiles>,
+    response_headers: &[CONSISTENCY],
     success: "One page of the files that the caller may list, with their authors.",
 }
 
@@ -227,6 +237,7 @@ endpoint! {
         pub limit: Option<usize>,
     }
     Get "/v1/search": Nothing => Json<api::Listing>,
+    response_headers: &[CONSISTENCY],
     success: "One page of matches, with folders in `prefixes`.",
 }
 
@@ -250,6 +261,7 @@ endpoint! {
     Get "/v1/thumbnails/{name}": Nothing => Raw,
     headers: &[IF_CHANGED],
     media_type: Some("image/jpeg"),
+    response_headers: &[ETAG],
     success: "An upright JPEG without EXIF data.",
 }
 
@@ -278,6 +290,7 @@ endpoint! {
     headers: &[RANGE, IF_CHANGED],
     serves_content: true,
     media_type: Some("application/zip"),
+    response_headers: &[ETAG, CONSISTENCY, DISPOSITION],
     success: "An uncompressed archive of the files that the caller may list.",
 }
 
@@ -317,6 +330,7 @@ endpoint! {
     Get "/v1/chunks/{cid}": Nothing => Raw,
     headers: &[RANGE, IF_CHANGED],
     serves_content: true,
+    response_headers: &[ETAG, DISPOSITION],
     success: "The chunk's bytes.",
 }
 
@@ -340,5 +354,6 @@ endpoint! {
     headers: &[RANGE, IF_CHANGED],
     serves_content: true,
     media_type: Some("application/vnd.ipld.raw"),
+    response_headers: &[ETAG, DISPOSITION],
     success: "The block's bytes.",
 }

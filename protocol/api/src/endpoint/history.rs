@@ -3,6 +3,7 @@
 use kepler_types::name::Name;
 
 use super::files::BAD_LIMIT;
+use super::operation::CONSISTENCY;
 use super::{Json, Lines, Nothing, endpoint};
 use crate as api;
 
@@ -38,6 +39,7 @@ endpoint! {
         pub limit: Option<usize>,
     }
     Get "/v1/trash": Nothing => Json<api::Trash>,
+    response_headers: &[CONSISTENCY],
     success: "One page of the deleted files that history still holds.",
 }
 

@@ -6,6 +6,8 @@
 pub struct Operation {
     /// The name of its struct, which is also its `operationId` in OpenAPI.
     pub id: &'static str,
+    /// The module that declares it.
+    pub(super) module: &'static str,
     /// The doc comment of its struct. The first paragraph is the summary.
     pub doc: &'static str,
     /// The method.
@@ -16,13 +18,15 @@ pub struct Operation {
     pub parameters: &'static [Parameter],
     /// The request headers that it takes.
     pub headers: &'static [Header],
+    /// The headers that a successful response can have.
+    pub response_headers: &'static [Header],
     /// The callers that it is for.
     pub audience: Audience,
     /// The status of a successful response.
     pub status: u16,
     /// What a successful response means.
     pub success: &'static str,
-    /// The media type of a [`Raw`](super::Raw) response, if it is always the same.
+    /// The media type of a [`Raw`](super::Raw) response, or `*/*` for that of a stored file.
     pub media_type: Option<&'static str>,
     /// Whether the response consists of stored data.
     pub serves_content: bool,
@@ -40,11 +44,13 @@ impl Operation {
     /// The values of the fields that a declaration leaves out.
     pub(super) const DEFAULT: Self = Self {
         id: "",
+        module: "",
         doc: "",
         method: Method::Get,
         path: "",
         parameters: &[],
         headers: &[],
+        response_headers: &[],
         audience: Audience::Users,
         status: 200,
         success: "",
@@ -55,6 +61,15 @@ impl Operation {
         max_json_bytes: 64 << 10,
         example: "",
     };
+
+    /// Its subject, by which OpenAPI groups the operations.
+    pub fn tag(&self) -> &'static str {
+        match self.module.rsplit("::").next().unwrap_or_default() {
+            "writing" => "files",
+            "second_factor" => "access",
+            subject => subject,
+        }
+    }
 
     /// Whether a parameter is part of the path, and not of the query.
     pub fn is_in_path(&self, parameter: &Parameter) -> bool {
@@ -133,7 +148,7 @@ pub enum ValueKind {
     List,
 }
 
-/// A request header that an operation takes.
+/// A header of a request or a response.
 #[derive(Debug)]
 pub struct Header {
     /// Its name.
@@ -168,3 +183,32 @@ pub(super) const SYNC_REPORT: Header = Header {
     name: crate::SyncReport::HEADER,
     doc: "The `id`, `device`, `folder`, `state` and `reason` of a two-way sync, encoded like a query string.",
 };
+
+pub(super) const ETAG: Header = Header { name: "ETag", doc: "The version, in quotes." };
+
+pub(super) const CID: Header = Header { name: "Kepler-Cid", doc: "The file's root CID." };
+
+pub(super) const CONSISTENCY: Header =
+    Header { name: "Kepler-Consistency", doc: "`majority`, or `local` if the answer may be outdated." };
+
+pub(super) const SCOPE: Header =
+    Header { name: "Kepler-Scope", doc: "Identifies the names that the caller may list." };
+
+pub(super) const DISPOSITION: Header =
+    Header { name: "Content-Disposition", doc: "The name to save the content under." };
+
+/// The headers of a response with a receipt.
+pub(super) const RECEIPT_HEADERS: &[Header] =
+    &[ETAG, CID, Header { name: "Location", doc: "The file's path." }];
+
+/// The headers of a response with a file's content.
+pub(super) const FILE_HEADERS: &[Header] = &[
+    ETAG,
+    CID,
+    CONSISTENCY,
+    DISPOSITION,
+    Header { name: "Last-Modified", doc: "When the version was written, unless that was in this second." },
+    Header { name: "Kepler-Attributes", doc: "The file's attributes, encoded like a query string." },
+    Header { name: "Kepler-Conflicts", doc: "The number of concurrent versions, if there are any." },
+    Header { name: "Kepler-Inexact", doc: "With `as_of`, why this may not be the version of that time." },
+];

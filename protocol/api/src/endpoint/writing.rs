@@ -5,7 +5,7 @@ use kepler_types::name::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::operation::{IF_ABSENT, IF_MATCH};
+use super::operation::{IF_ABSENT, IF_MATCH, RECEIPT_HEADERS};
 use super::{Json, Lines, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
 
@@ -38,6 +38,7 @@ endpoint! {
     Post "/v1/copy": Json<CopyBody> => Json<api::Receipt>,
     headers: &[IF_MATCH, IF_ABSENT],
     example: r#"{"from": "a", "to": "b", "durability": "quorum"}"#,
+    response_headers: RECEIPT_HEADERS,
     success: "The copy is stored at the requested durability.",
 }
 
@@ -53,6 +54,7 @@ endpoint! {
     Post "/v1/move": Json<api::CopyRequest> => Json<api::Receipt>,
     headers: &[IF_MATCH, IF_ABSENT],
     example: r#"{"from": "a", "to": "b", "durability": "quorum"}"#,
+    response_headers: RECEIPT_HEADERS,
     success: "The file has its new name, and the old name is deleted.",
 }
 
@@ -63,6 +65,7 @@ endpoint! {
     headers: &[IF_MATCH, IF_ABSENT],
     max_json_bytes: 1 << 20,
     example: r#"{"to": "b", "pieces": [{"from": "a", "offset": 0, "length": 10}, {"text": "end"}]}"#,
+    response_headers: RECEIPT_HEADERS,
     success: "The file is stored at the requested durability.",
 }
 
@@ -89,6 +92,7 @@ endpoint! {
     Post "/v1/folders": Json<api::NewFolder> => Json<api::Receipt>,
     headers: &[IF_MATCH, IF_ABSENT],
     example: r#"{"name": "photos/"}"#,
+    response_headers: RECEIPT_HEADERS,
     success: "The folder's marker is stored.",
 }
 
@@ -180,6 +184,7 @@ endpoint! {
     Post "/v1/uploads/{id}/complete": Json<api::CompleteRequest> => Json<api::Receipt>,
     headers: &[IF_MATCH, IF_ABSENT],
     example: r#"{"parts": 3}"#,
+    response_headers: RECEIPT_HEADERS,
     success: "The file is stored at the requested durability.",
 }
 
