@@ -100,7 +100,7 @@ pub fn redeem(
                  container, set ADVERTISE_ADDR), and make a new invitation."
             };
             return Err(Failure::Unavailable(format!(
-                "no member could redeem the invitation:{misses}\n{advice}"
+                "no machine could redeem the invitation:{misses}\n{advice}"
             ))
             .into());
         }

@@ -44,7 +44,7 @@ fn instructions(made: &CreatedInvitation, source: Option<SettingsSource>) -> Str
          The new machine must be able to reach {addresses}."
     );
     if made.local_only {
-        text += "\nThat works only inside this network. For a machine elsewhere, forward this member's TCP and UDP ports on";
+        text += "\nThat works only inside this network. For a machine elsewhere, forward this machine's TCP and UDP ports on";
         text.push(if Stream::Stderr.is_terminal() { ' ' } else { '\n' });
         let advice = SettingsSource::advice(source, &["ADVERTISE_ADDR=PUBLIC_NAME"]);
         text = format!("{text}the router, {advice}, and invite again.");
