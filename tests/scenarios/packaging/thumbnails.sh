@@ -91,4 +91,6 @@ counted fetched 1 || fail "the other node's thumbnail is not cached"
 echo '%PDF-1.4 damaged' | curl -fsS -o /dev/null --retry 20 -X PUT --data-binary @- $url/v1/files/damaged.pdf
 is_damaged() { [[ $(thumbnail "$1") == 422* && $(<answer) == *'"damaged"'* ]]; }
 eventually is_damaged damaged.pdf
+eventually doctor_says 'b gets thumbnails of PDFs from another machine: pdftoppm is not installed'
+doctor_says 'b makes no thumbnails of HEIC photos' || fail "$(doctor)"
 ok "a node without the programs asks one that has them"

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use kepler_protocol::api::{
-    HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, ProblemKind, Status, describe_disk,
+    HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, MissingDecoder, ProblemKind,
+    Status, describe_disk,
 };
+use kepler_protocol::level;
 use kepler_protocol::node_id::NodeId;
 use kepler_terminal::output::{list, size};
 
@@ -284,11 +286,26 @@ fn thumbnails(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, host) in hosts(survey) {
         for missing in host.missing_decoders.iter().flatten() {
-            let problem = format!("{id} makes no thumbnails of {}: {}", missing.kinds, missing.cause);
-            findings.push(finding(Severity::Note, &[id], problem, &missing.fix));
+            let MissingDecoder { kinds, cause, fix } = missing;
+            findings.push(if is_rendered_elsewhere(survey, kinds) {
+                let problem = format!("{id} gets thumbnails of {kinds} from another machine: {cause}");
+                finding(Severity::Note, &[id], problem, format!("to make them on {id} too, {fix}"))
+            } else {
+                finding(Severity::Note, &[id], format!("{id} makes no thumbnails of {kinds}: {cause}"), fix)
+            });
         }
     }
     findings
+}
+
+/// Whether a running member renders all these kinds of files for the others.
+fn is_rendered_elsewhere(survey: &Survey, kinds: &str) -> bool {
+    let mut rosters = reports(survey).filter_map(|(_, report)| report.cluster.roster.as_ref());
+    let can_ask = rosters.any(|roster| roster.level >= level::REMOTE_THUMBNAILS);
+    // A member without a sandbox lists all kinds in one entry.
+    let overlaps = |other: &MissingDecoder| other.kinds.contains(kinds) || kinds.contains(&other.kinds);
+    let mut missing_by_member = hosts(survey).filter_map(|(_, host)| host.missing_decoders.as_ref());
+    can_ask && missing_by_member.any(|missing| !missing.iter().any(overlaps))
 }
 
 fn free_space(survey: &Survey) -> Vec<Finding> {
