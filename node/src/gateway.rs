@@ -101,8 +101,9 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
     let shared = &gateway.shared;
     let only_s3 = shared.config.only_s3;
     let resource = Resource::of(head.uri.path());
-    // A client that sent `Expect` does not send its body after a refusal, so the connection cannot be reused.
-    let asks_first = head.headers.contains_key(header::EXPECT);
+    // A refusal can leave such a body unsent or unread, which ends the connection. A proxy must not reuse it.
+    let is_upload = matches!(head.method, Method::PUT | Method::PATCH) && !body.is_end_stream();
+    let may_leave_body = is_upload || head.headers.contains_key(header::EXPECT);
     // Taken before authentication, so that any later change of the tokens is noticed.
     let granted = shared.config.access.granted();
     let cluster = shared.services.address.cluster_id();
@@ -178,7 +179,7 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         set(&mut response, header::WWW_AUTHENTICATE, "Basic realm=\"kepler\", charset=\"UTF-8\"");
     }
     let headers = response.headers_mut();
-    if asks_first && refused {
+    if may_leave_body && refused {
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     // Our clients then look for a better machine.
