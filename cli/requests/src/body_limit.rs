@@ -6,8 +6,11 @@ use parking_lot::Mutex;
 
 use crate::Failure;
 
-/// The lowest limit: one chunk of the default size. The timeout of a body up to this size says nothing about the link.
-pub const MIN_BYTES: u64 = 4 << 20;
+/// The lowest limit: one chunk of the default size.
+const MIN_BYTES: u64 = 4 << 20;
+
+/// The timeout of a body up to this size says nothing about the link, and such a body waits for no other.
+pub const SMALL_BYTES: u64 = 256 << 10;
 
 /// The limit is this fraction of what was sent in time. Some of that was still in buffers, and a link's speed varies.
 const MARGIN: u64 = 4;
@@ -20,12 +23,25 @@ const SHORTEST_TIME_LIMIT: Duration = Duration::from_secs(25);
 
 /// What the uploads of a client have learned from timeouts.
 #[derive(Debug, Default)]
-pub struct BodyLimit(Mutex<Option<(u64, Instant)>>);
+pub struct BodyLimit {
+    /// The bytes, and when they were learned.
+    limit: Mutex<Option<(u64, Instant)>>,
+    link: tokio::sync::Mutex<()>,
+}
 
 impl BodyLimit {
     /// The most bytes that one request should carry, if a timeout was seen.
     pub fn bytes(&self) -> Option<u64> {
-        self.0.lock().filter(|(_, learned)| learned.elapsed() < KEPT_FOR).map(|(bytes, _)| bytes)
+        self.limit.lock().filter(|(_, learned)| learned.elapsed() < KEPT_FOR).map(|(bytes, _)| bytes)
+    }
+
+    /// After a timeout, waits until no other body shares the link with this one of `length` bytes. Hold the result until the
+    /// request ends.
+    pub async fn reserve_link(&self, length: u64) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if length <= SMALL_BYTES || self.bytes().is_none() {
+            return None;
+        }
+        Some(self.link.lock().await)
     }
 
     /// Notes a request that failed after it had sent `sent` bytes in `elapsed`. Returns whether it looks like a proxy's timeout.
@@ -39,7 +55,7 @@ impl BodyLimit {
         };
         if is_timeout {
             let bytes = (sent / MARGIN).max(MIN_BYTES).min(self.bytes().unwrap_or(u64::MAX));
-            *self.0.lock() = Some((bytes, Instant::now()));
+            *self.limit.lock() = Some((bytes, Instant::now()));
         }
         is_timeout
     }

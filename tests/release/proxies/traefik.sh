@@ -30,3 +30,9 @@ kepler get party.mp4 - | cmp - party.mp4
 eventually grep -q 'POST /v1/uploads/.*/complete' traefik.log
 grep -E 'PUT /v1/files/party.mp4[^"]*" (499|50[24])' traefik.log || fail "Traefik did not end the first request"
 ok "the video went on in $(grep -c 'PUT /v1/uploads/' traefik.log) parts"
+
+# Each photo is smaller than a chunk, but together they need longer than the limit.
+mkdir photos
+for number in {1..24}; do head -c 4090K /dev/urandom >"photos/$number.jpg"; done
+ip netns exec laptop kepler sync photos kepler:photos
+ok "photos that share the link are stored"

@@ -201,7 +201,7 @@ impl UploadProgress {
             WaitReason::Node(since) => since.duration_since(self.began),
             WaitReason::Source => self.began.elapsed(),
         };
-        length > body_limit::MIN_BYTES && client.body_limit.note_failure(failure, state.sent, moving)
+        length > body_limit::SMALL_BYTES && client.body_limit.note_failure(failure, state.sent, moving)
     }
 
     pub fn has_stalled(&self) -> bool {

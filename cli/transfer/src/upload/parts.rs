@@ -311,6 +311,7 @@ impl Multipart<'_> {
         let _admitted = client.admit(Some(length)).await;
         let deadline = Instant::now() + GIVE_UP_AFTER;
         loop {
+            let link = client.body_limit.reserve_link(length).await;
             let content = part.open().with_context(reading)?;
             let (sending, body) =
                 UploadProgress::new(pieces(content, Some(length), None, client.limiter.clone()), bar);
@@ -320,6 +321,7 @@ impl Multipart<'_> {
                 Ok(stored) => return Ok(stored.cid),
                 Err(error) => error,
             };
+            drop(link);
             if let Some(error) = sending.broken() {
                 return Err(error).with_context(reading);
             }

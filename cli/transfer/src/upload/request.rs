@@ -133,6 +133,7 @@ impl Request<'_> {
             snapshot.verify().await?;
         }
         let _admitted = client.admit(length).await;
+        let _link = client.body_limit.reserve_link(length.unwrap_or(0)).await;
         let pieces = pieces(self.open(length).await?, length, snapshot.cloned(), client.limiter.clone());
         let follows_refusal = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
         let is_held_back = follows_refusal || upload.lacks_room;
