@@ -65,6 +65,11 @@ impl Sandbox {
         CONFINEMENT_FAULT.get().is_some()
     }
 
+    /// Whether the last [`Sandbox::render_sample`] has failed, so that a decoder's failure says nothing about the file.
+    pub fn has_broken_decoder(&self) -> bool {
+        HAS_SAMPLE_FAILED.load(Ordering::Relaxed)
+    }
+
     /// What cannot be rendered with the programs that are installed now.
     pub fn unrendered(&self) -> Vec<UnsupportedKinds> {
         let mut found = Vec::from_iter(CONFINEMENT_FAULT.get().map(|fault| UnsupportedKinds {

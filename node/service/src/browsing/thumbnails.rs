@@ -167,6 +167,11 @@ impl Thumbnails {
             Err(ThumbnailError::None(
                 lack @ (NoThumbnail::NeedsSandbox | NoThumbnail::NeedsProgram { .. }),
             )) => self.fetch(file, size, lack).await,
+            Err(ThumbnailError::None(lack @ NoThumbnail::DecoderFailed))
+                if self.sandbox.has_broken_decoder() =>
+            {
+                self.fetch(file, size, lack).await
+            }
             found => found,
         }
     }

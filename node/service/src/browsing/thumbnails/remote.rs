@@ -131,6 +131,7 @@ pub(crate) async fn answer(files: &Files, thumbnails: &Thumbnails, call: &[u8]) 
         }
         Err(ThumbnailError::None(cause)) => match cause {
             NoThumbnail::NeedsProgram { .. } | NoThumbnail::NeedsSandbox => ThumbnailAnswer::Unable,
+            NoThumbnail::DecoderFailed if thumbnails.sandbox.has_broken_decoder() => ThumbnailAnswer::Unable,
             NoThumbnail::TooManyBytes | NoThumbnail::TooManyPixels => ThumbnailAnswer::TooLarge,
             NoThumbnail::Unsupported | NoThumbnail::Damaged | NoThumbnail::DecoderFailed => {
                 ThumbnailAnswer::Undecodable
