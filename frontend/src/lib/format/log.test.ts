@@ -17,6 +17,14 @@ it('shows a move as one line, and keeps the other saves of its new name', () => 
 	expect(texts([write(1, 0, 'a/x', true), write(2, 600_000, 'b/x', false)], [[1, 'b/x']])).toEqual(['anna (laptop) moved a/x to b/x', 'anna (laptop) saved b/x']);
 });
 
+it('shows a renamed folder as one line, and keeps what did not move with it', () => {
+	const folder = [write(1, 0, 'b/', false), write(2, 0, 'a/', true)];
+	const moved = [write(3, 5, 'b/x', false), write(4, 5, 'a/x', true), write(5, 6, 'b/c/y', false), write(6, 6, 'a/c/y', true)];
+	const others = [write(7, 7, 'a/lost', true), write(8, 8, 'z', false), write(9, 8, 'a/z', true)];
+	const lines = texts([...folder, ...moved, ...others], [[2, 'b/'], [4, 'b/x'], [9, 'z']]);
+	expect(lines).toEqual(['anna (laptop) renamed a/ to b/', 'anna (laptop) deleted a/lost', 'anna (laptop) moved a/z to z']);
+});
+
 it('finds the names in a line, also where they repeat its words', () => {
 	expect(splitAtNames('Share Share', ['Share'])).toEqual(['Share ', 'Share', '']);
 	expect(splitAtNames('Renamed ab to a', ['', 'ab', 'a'])).toEqual(['Renamed ', 'ab', ' to ', 'a', '']);

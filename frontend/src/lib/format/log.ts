@@ -1,4 +1,4 @@
-/** The lines of the activity log: who saved or deleted a file, and a rename as one line. */
+/** The lines of the activity log: who saved or deleted a file, and a rename of a file or a folder as one line. */
 import type { Entry, Write } from '$lib/state/activity.svelte';
 import { base, folder, isFolder } from './names';
 
@@ -9,15 +9,20 @@ export interface Line extends Entry {
 
 /** A move's save and its deletion are at most this far apart. */
 const MOVE_MS = 60_000;
+/** A folder's files follow it within this time. */
+const FOLDER_MOVE_MS = 600_000;
 
 /**
  * The log in the order of `entries`. `authorOf` is empty for a caller without a name.
  * `moves` has the new name of each deletion that is known to be a move, by the entry's id.
  */
 export function toLines(entries: Entry[], authorOf: (caller: string) => string, moves: ReadonlyMap<number, string>): Line[] {
-	const halves = savesOfMoves(entries, moves);
+	const followers = movesWithFolders(entries, moves);
+	const saves = savesOfMoves(entries, new Map([...followers, ...moves]));
+	const halves = new Set(saves.values());
+	const isCovered = ({ id }: Entry) => saves.has(id) && followers.has(id) && (moves.get(id) ?? followers.get(id)) === followers.get(id);
 	return entries
-		.filter((entry) => !halves.has(entry))
+		.filter((entry) => !halves.has(entry) && !isCovered(entry))
 		.map((entry) => {
 			if (!entry.write) return { ...entry, names: entry.name ? [entry.name] : [] };
 			const author = entry.write.caller ? authorOf(entry.write.caller) : '';
@@ -33,8 +38,29 @@ function describeWrite({ name, isDeletion }: Write, movedTo: string | undefined)
 	return folder(movedTo) === folder(name) ? { verb: 'renamed', names: [name, base(movedTo)] } : { verb: 'moved', names: [name, movedTo] };
 }
 
-/** For each move, the save of its new name by the same caller that is nearest in time. */
-function savesOfMoves(entries: Entry[], moves: ReadonlyMap<number, string>): Set<Entry> {
+/** Whether `entry` deleted something inside the folder that `parent` deleted, as the move of that folder would. */
+export function isDeletedWith(entry: Entry, parent: Entry): boolean {
+	const [inner, outer] = [entry.write, parent.write];
+	if (!inner?.isDeletion || !outer?.isDeletion || inner.caller !== outer.caller) return false;
+	const isInside = isFolder(outer.name) && inner.name !== outer.name && inner.name.startsWith(outer.name);
+	return isInside && Math.abs(entry.at - parent.at) <= FOLDER_MOVE_MS;
+}
+
+/** The name that each deletion inside a moved folder would have got from that move, by the entry's id. */
+function movesWithFolders(entries: Entry[], moves: ReadonlyMap<number, string>): Map<number, string> {
+	const followers = new Map<number, string>();
+	for (const parent of entries) {
+		const target = moves.get(parent.id);
+		if (target === undefined || !parent.write || !isFolder(target)) continue;
+		for (const entry of entries) {
+			if (entry.write && isDeletedWith(entry, parent)) followers.set(entry.id, target + entry.write.name.slice(parent.write.name.length));
+		}
+	}
+	return followers;
+}
+
+/** For each move, by its entry's id, the save of its new name by the same caller that is nearest in time. */
+function savesOfMoves(entries: Entry[], moves: ReadonlyMap<number, string>): Map<number, Entry> {
 	const saves = new Map<string, Entry[]>();
 	for (const entry of entries) {
 		if (!entry.write || entry.write.isDeletion) continue;
@@ -42,12 +68,12 @@ function savesOfMoves(entries: Entry[], moves: ReadonlyMap<number, string>): Set
 		if (earlier) earlier.push(entry);
 		else saves.set(entry.write.name, [entry]);
 	}
-	const halves = new Set<Entry>();
+	const halves = new Map<number, Entry>();
 	for (const { id, at, write } of entries) {
 		const distance = (save: Entry) => Math.abs(save.at - at);
 		const candidates = saves.get(moves.get(id) ?? '')?.filter((save) => save.write?.caller === write?.caller && distance(save) <= MOVE_MS);
 		const nearest = candidates?.sort((a, b) => distance(a) - distance(b))[0];
-		if (nearest) halves.add(nearest);
+		if (nearest) halves.set(id, nearest);
 	}
 	return halves;
 }

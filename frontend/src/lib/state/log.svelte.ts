@@ -1,7 +1,7 @@
 /** The activity log as it is shown. Events have only key ids and halves of moves, so the rest is looked up for the lines in sight. */
 import { SvelteMap } from 'svelte/reactivity';
 import { api, ApiError } from '$lib/api';
-import { toLines } from '$lib/format/log';
+import { isDeletedWith, toLines } from '$lib/format/log';
 import { activity, type Entry, type Write } from './activity.svelte';
 import { authors } from './authors.svelte';
 import { session } from './session.svelte';
@@ -37,10 +37,16 @@ class Log {
 	}
 
 	/** Looks up what the line of an entry lacks. */
-	complete({ id, write }: Entry): void {
+	complete(entry: Entry): void {
+		const { write } = entry;
 		if (!write || !session.seesHistory) return;
 		this.learnCaller(write.caller);
-		if (write.isDeletion) this.#once(id, () => this.#learnMove(id, write));
+		if (!write.isDeletion) return;
+		// The line of a moved folder replaces those of its files, and may be out of sight.
+		const folders = activity.entries.filter((other) => isDeletedWith(entry, other));
+		for (const { id, write: deletion } of [entry, ...folders]) {
+			if (deletion) this.#once(id, () => this.#learnMove(id, deletion));
+		}
 	}
 
 	learnCaller(caller: Write['caller']): void {
