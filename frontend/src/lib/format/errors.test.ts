@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { ApiError, errorOf, Unreachable } from '$lib/api';
-import { inPlainWords } from './errors';
+import { inOwnersWords, inPlainWords } from './errors';
 
 const toMember = (error: unknown) => inPlainWords(error, 'member', 'binary');
 
@@ -20,6 +20,12 @@ it('never says that nothing was changed if the outcome is unknown', () => {
 	const text = 'the write may or may not have been stored: 1 of the 2 needed replicas answered';
 	const ofLine = errorOf({ problem: 'any words', code: 'unknown' });
 	for (const error of [ofLine, new Unreachable(text, { cause: ofLine }), new ApiError('unknown', 503, text)]) expect(toMember(error)).toContain('could not confirm');
+});
+
+it('tells the owner of machines instead of replicas, unless the outcome is unknown', () => {
+	const text = '1 of the 2 needed replicas answered';
+	expect(inOwnersWords(new ApiError('no-quorum', 503, text))).toContain('Too few machines');
+	expect(inOwnersWords(new ApiError('unknown', 503, text))).toBeNull();
 });
 
 it('gives each reader the way out of a full folder', () => {

@@ -67,6 +67,11 @@ export function inPlainWords(error: unknown, reader: 'member' | 'visitor', units
 	return TECHNICAL.test(messageOf(error)) ? FAILED : inUnits(messageOf(error), units);
 }
 
+/** For an admin who is signed in as a person. Null where the node's own text says more. */
+export function inOwnersWords(error: unknown): string | null {
+	return problemType(error) === 'no-quorum' ? 'Too few machines are reachable. Nothing was changed. Switch the others on, then try again.' : null;
+}
+
 function overQuota(type: 'quota-exceeded' | 'history-full', quota: Quota | null | undefined, units: Units): string {
 	const folder = quota ? `“${shortName(quota.folder)}”` : 'this folder';
 	if (type === 'history-full') return `The trash and earlier versions in ${folder} take too much space. Empty the trash, then try again.`;

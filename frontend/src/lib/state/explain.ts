@@ -1,6 +1,6 @@
 /** The one way from an error to the text on the page. */
 import { ApiError } from '$lib/api';
-import { inPlainWords, messageOf } from '$lib/format/errors';
+import { inOwnersWords, inPlainWords, messageOf } from '$lib/format/errors';
 import { inUnits } from '$lib/format/format';
 import { session } from './session.svelte';
 import { settings } from './settings.svelte';
@@ -10,6 +10,8 @@ export function explain(error: unknown): string {
 	if (session.isVisitor) return inPlainWords(error, 'visitor', settings.units);
 	const mayBeMember = session.isMember || session.me === null;
 	if (mayBeMember) return inPlainWords(error, 'member', settings.units);
+	const plain = session.user && inOwnersWords(error);
+	if (plain) return plain;
 	const cause = error instanceof ApiError ? error.facts.cause : undefined;
 	return inUnits(cause ?? messageOf(error), settings.units);
 }
