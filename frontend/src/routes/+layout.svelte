@@ -23,6 +23,7 @@
 	import { SUMMARY_STYLES } from '$lib/format/health';
 	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
+	import { afterFirstLoad } from '$lib/state/after-first-load';
 	import { keepScreenOn } from '$lib/state/awake';
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { refuseStrayFiles } from '$lib/state/drag';
@@ -72,10 +73,11 @@
 		});
 	});
 
-	// The owner's pages are one chunk. It is fetched early, so that they still open when the node is down.
+	// The owner's pages are one chunk. It is fetched ahead of need, so that they still open when the node is down.
 	const needsOwnerPages = $derived(identity !== undefined && !session.isMember);
+	const preloadOwnerPages = () => void preloadCode('/cluster').catch(() => toasts.show('Some pages could not be loaded. Reload to open them.', 'bad'));
 	$effect(() => {
-		if (needsOwnerPages) preloadCode('/cluster').catch(() => toasts.show('Some pages could not be loaded. Reload to open them.', 'bad'));
+		if (needsOwnerPages) return afterFirstLoad(preloadOwnerPages);
 	});
 
 	// The router drops the state of a history entry on a reload, which would close the viewer.

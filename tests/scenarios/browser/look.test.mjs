@@ -220,13 +220,12 @@ test('the policy is strict, the first load is light, and files are cached by wha
 	assert.match((await node.fetch('/share')).headers.get('content-security-policy'), /connect-src 'self';/);
 	const weight = await page.evaluate(() =>
 		[...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')]
-			// The owner's pages are fetched in the background, and have a budget of their own.
-			.filter((entry) => !/\/v1\/|\/metrics|\/owner\./.test(entry.name))
+			.filter((entry) => !entry.name.includes('/v1/') && !entry.name.includes('/metrics'))
 			.reduce((sum, entry) => sum + entry.encodedBodySize, 0)
 	);
 	assert.ok(weight > 10_000 && weight < 200_000, `the first load has ${weight} bytes`);
 	console.log(`first load: ${weight} bytes compressed`);
-	assert.deepEqual(page.requests.filter((url) => url.endsWith('.mjs') || url.includes('/guide/')), [], 'libraries and the guide are loaded on demand');
+	assert.deepEqual(page.requests.filter((url) => /\.mjs$|\/guide\/|\/owner\./.test(url)), [], "libraries, the guide and the owner's pages are loaded later");
 	const script = page.requests.find((url) => /\/common\..*\.js$/.test(url));
 	const asset = await fetch(script, { headers: { 'Accept-Encoding': 'br' } });
 	assert.match(asset.headers.get('cache-control'), /immutable/);

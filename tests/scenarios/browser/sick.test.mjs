@@ -179,6 +179,7 @@ test('a page whose node is gone says so, finds another member, and recovers when
 	await page.addInitScript(() => Object.defineProperty(navigator, 'onLine', { value: false }));
 	await page.reload();
 	await page.getByText('via node-a').waitFor();
+	await page.getByRole('heading', { level: 1 }).click();
 	const ownerFiles = () => page.evaluate(() => performance.getEntriesByType('resource').filter(({ name }) => name.includes('/owner.')).length);
 	await eventually("the script and the styles of the owner's pages are fetched", async () => (await ownerFiles()) >= 2);
 	await a.kill();
