@@ -48,6 +48,7 @@ async function addMachine(page, machine) {
 	await page.getByText('Waiting for a new machine').waitFor();
 	await machine.setUp(await page.getByRole('dialog').locator('pre').textContent());
 	await page.getByText('attic has joined.').waitFor();
+	assert.equal(await page.getByRole('dialog').locator('pre').count(), 0, 'the invitation is used up');
 	await confirm(page, 'Done');
 	await inspect(page, 'setup-machines');
 	await press(page, 'Stay with two machines');

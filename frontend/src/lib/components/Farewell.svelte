@@ -113,17 +113,23 @@
 	</div>
 </section>
 
+{#snippet leavesTwo()}
+	{#if votes && roster?.members.length === 3}<p>With two machines, saving needs both.</p>{/if}
+{/snippet}
+
 {#if asking}
 	<Dialog title={asking === 'leave' ? `Let ${member.id} leave?` : `Forget ${member.id}?`} onclose={close}>
 		{#if asking === 'leave'}
 			<p>It moves its data to the {plural(others.length, 'other machine')}, and then stops.</p>
 			{#if others.length < wanted}<p><strong>Files will have {plural(others.length, 'copy', 'copies')} instead of {wanted}.</strong></p>{/if}
+			{@render leavesTwo()}
 			<Details>
 				{#if live.status}<p>It has {plural(live.status.storage.chunks, 'chunk')} ({bytes(live.status.storage.bytes, settings.units)}), and keeps serving until they have moved.</p>{/if}
 				<p>This page then switches to another machine. After a restart, the machine joins as a new one.</p>
 			</Details>
 		{:else}
 			<p><strong>Data that only it holds is lost,</strong> unless it returns.</p>
+			{@render leavesTwo()}
 			<p>It can still rejoin and read all files. If it was stolen or given away, <GuideLink page="THEFT" text="lock it out" />.</p>
 			<Details><p>It loses its vote, and the other machines stop queueing copies for it. Its disk is not changed, and still has the cluster's secrets.</p></Details>
 		{/if}

@@ -38,8 +38,10 @@
 
 <Dialog title="Add a machine" {onclose}>
 	{#if made}
-		<Secret label="Run on the new machine" text="kepler join {made.invitation}" />
-		<p class="muted">Keep it private. If you installed the package, put <code>sudo</code> in front.</p>
+		{#if newcomer?.state !== 'running'}
+			<Secret label="Run on the new machine" text="kepler join {made.invitation}" />
+			<p class="muted">Keep it private. If you installed the package, put <code>sudo</code> in front.</p>
+		{/if}
 		<div role="status">
 			{#if newcomer?.state === 'running'}<Notice tone="good" text="{newcomer.id} has joined." />
 			{:else}<Notice tone="plain" text={newcomer ? `${newcomer.id} is joining…` : 'Waiting for a new machine…'} />{/if}
