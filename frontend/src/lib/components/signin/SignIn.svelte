@@ -54,7 +54,7 @@
 			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" oninput={() => signIn.reset()} bind:value={user} /></label>
 			<label class="field"><span>Password</span><input class="input" type="password" required autocomplete="current-password" bind:value={password} /></label>
 			{#if signIn.needsCode}<CodeField takesFocus bind:value={signIn.otp} />{/if}
-			<p class="hint">You stay signed in until you sign out. Forgot your password? Ask the administrator.</p>
+			<p class="hint">You stay signed in until you sign out. Forgot your password? Ask the administrator. <GuideLink page="WEB" section="sign-in" text="Help" /></p>
 		{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 		{#if usesKey || offersPassword}<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>{/if}

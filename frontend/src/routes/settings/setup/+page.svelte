@@ -46,7 +46,7 @@
 
 	let isLeaving = $state(false);
 
-	/** Follows a link out of the finished set-up, at the local name if this browser reaches it. */
+	/** Follows a link out of the set-up, at the local name if this browser reaches it. */
 	async function leave(event: MouseEvent & { currentTarget: HTMLAnchorElement }): Promise<void> {
 		const { pathname } = event.currentTarget;
 		event.preventDefault();
@@ -71,7 +71,7 @@
 <div class="page">
 	<header class="top">
 		<p class="row"><Logo /><strong>Set up KeplerFS</strong></p>
-		<a class="button bare" href="/" onclick={step ? undefined : leave}>{step ? 'Finish later' : 'Overview'}</a>
+		<a class="button bare" href="/" onclick={step && !session.user ? undefined : leave}>{step ? 'Finish later' : 'Overview'}</a>
 	</header>
 	<StepList current={step?.id} {done} />
 	<Loaded remote={users}>
