@@ -32,13 +32,18 @@ pub enum Budget {
 impl Budget {
     /// The budgets of a sign-in.
     pub fn of_sign_in(user: &UserName, client: IpAddr, is_at_home: bool) -> Vec<Self> {
-        // A provider gives a customer up to a /48.
-        let address = if is_at_home { client } else { network_of(client, 48) };
+        let address = customer_of(client, is_at_home);
         let everywhere = (!is_at_home).then(|| Self::User(caseless(user)));
         [Self::UserAt(caseless(user), address), Self::Address(address)]
             .into_iter()
             .chain(everywhere)
             .collect()
+    }
+
+    /// The budgets of a sign-in that names no user. All addresses outside the home share the second one.
+    pub fn of_stranger(client: IpAddr, is_at_home: bool) -> Vec<Self> {
+        let everywhere = (!is_at_home).then(|| Self::User(String::new()));
+        std::iter::once(Self::Address(customer_of(client, is_at_home))).chain(everywhere).collect()
     }
 
     /// The wrong passwords that it allows at once, and the time in which it regains one.
@@ -54,6 +59,11 @@ impl Budget {
 /// Whether a client is in the home network of the node that it has reached at `local`.
 pub fn is_at_home(client: IpAddr, local: IpAddr) -> bool {
     is_private(client.to_canonical()) || network_of(client, 64) == network_of(local, 64)
+}
+
+/// The addresses that count as one. An internet provider gives a customer up to a /48.
+const fn customer_of(client: IpAddr, is_at_home: bool) -> IpAddr {
+    if is_at_home { client } else { network_of(client, 48) }
 }
 
 /// An IPv4 address, or the first `bits` of an IPv6 address.
@@ -136,6 +146,17 @@ mod tests {
             attempts.count(&owner, at(86_400)).unwrap();
             attempts.refund(&owner, at(86_400));
         }
+    }
+
+    #[test]
+    fn strangers_from_many_addresses_share_a_budget_that_the_home_does_not_need() {
+        let mut attempts = Attempts::default();
+        let outside = |n| Budget::of_stranger(format!("2001:db8:{n}::").parse().unwrap(), false);
+        assert_eq!(allowed(&mut attempts, 300, outside), 200);
+        assert_eq!(
+            allowed(&mut attempts, 99, |_| Budget::of_stranger("10.0.0.1".parse().unwrap(), true)),
+            30
+        );
     }
 
     #[test]

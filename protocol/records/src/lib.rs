@@ -7,6 +7,7 @@
 //! | [`invitation`], [`keys`] | spending invitations and sign-in codes, and binding share links |
 //! | [`attempts`], [`https`] | how often a password may be tried; when a certificate is ordered |
 //! | [`second_factor`] | which codes of an authenticator app are accepted, and how often one may be tried |
+//! | [`oidc`] | the OpenID Connect provider, and when a user's connection or a browser's ticket is valid |
 //! | [`dynamic_dns`] | which node points the cluster's name at itself, and when |
 //! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
@@ -28,6 +29,7 @@ pub mod invitation;
 pub mod keys;
 pub mod lock;
 pub mod multipart;
+pub mod oidc;
 pub mod procedure;
 pub mod records;
 pub mod rename;

@@ -134,3 +134,6 @@ pub const LOCK_OUT: Level = 11;
 
 /// A member renders a thumbnail for one that cannot.
 pub const REMOTE_THUMBNAILS: Level = 11;
+
+/// A member signs users in through an OpenID Connect provider.
+pub const OIDC: Level = 11;
