@@ -1,5 +1,5 @@
-//! Reaches the targets of backups and alerts, and certificate authorities. It connects only to the server that an admin gave: it
-//! uses no proxy, follows no redirect, and looks for no credentials.
+//! Reaches the targets of backups and alerts, certificate authorities, and the sign-in provider. It connects only to the server
+//! that an admin gave, and to those that it names. It uses no proxy, follows no redirect, and looks for no credentials.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -10,6 +10,7 @@
 //! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma; updating dynamic DNS |
 //! | [`email`] | delivering an alert to an SMTP server |
 //! | [`acme`] | ordering a certificate, and asking when to renew it |
+//! | [`oidc`] | asking an OpenID Connect provider who has signed in |
 //! | `quote` | the words of an outside service in an error |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -20,6 +21,7 @@ mod connection;
 mod disk;
 pub mod email;
 mod http;
+pub mod oidc;
 mod quote;
 mod s3;
 mod storage;

@@ -1,0 +1,85 @@
+//! One request to a provider, and the words for its failure.
+
+use std::time::Duration;
+
+use reqwest::header::{ACCEPT, LOCATION};
+use reqwest::{RequestBuilder, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::ProviderFailure;
+use crate::http;
+use crate::quote::{quote, start_of, without_markup};
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+const MAX_ANSWER_KIB: usize = 256;
+
+/// RFC 6749, section 5.2.
+#[derive(Deserialize)]
+struct ErrorResponse {
+    error: String,
+    error_description: Option<String>,
+}
+
+/// The JSON that the provider answers. `subject` names it in errors, and none of `secrets` appears there.
+pub(super) async fn fetch<T: DeserializeOwned>(
+    request: RequestBuilder,
+    subject: &str,
+    secrets: &[&str],
+) -> Result<T, ProviderFailure> {
+    let failure = |cause: &str| {
+        let cause = secrets.iter().fold(cause.to_owned(), |text, secret| text.replace(secret, "…"));
+        ProviderFailure(format!("cannot get the provider's {subject}: {}", quote(&cause)))
+    };
+    let (status, body) = read(request).await.map_err(|cause| failure(&cause))?;
+    if !status.is_success() {
+        return Err(failure(&refusal(status, &body)));
+    }
+    serde_json::from_slice(&body).map_err(|error| {
+        if error.is_data() { failure(&error.to_string()) } else { failure("its answer is not JSON") }
+    })
+}
+
+async fn read(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), String> {
+    let request = request.header(ACCEPT, "application/json").timeout(ANSWER_WITHIN);
+    let mut response = request.send().await.map_err(broken)?;
+    let status = response.status();
+    if let Some(target) = response.headers().get(LOCATION).filter(|_| status.is_redirection()) {
+        return Err(format!("it redirects to {}", String::from_utf8_lossy(target.as_bytes())));
+    }
+    let mut body = Vec::new();
+    while let Some(piece) = response.chunk().await.map_err(broken)? {
+        body.extend_from_slice(&piece);
+        if body.len() > MAX_ANSWER_KIB << 10 {
+            return Err(format!("its answer is larger than {MAX_ANSWER_KIB} KiB"));
+        }
+    }
+    Ok((status, body))
+}
+
+fn broken(error: reqwest::Error) -> String {
+    if error.is_timeout() {
+        return format!("it did not answer within {} s", ANSWER_WITHIN.as_secs());
+    }
+    let cause = http::cause(error).to_string();
+    if cause.contains("UnknownIssuer") {
+        return "its certificate is not trusted: add its CA to the system of each machine".to_owned();
+    }
+    cause
+}
+
+fn refusal(status: StatusCode, body: &[u8]) -> String {
+    let Ok(ErrorResponse { error, error_description }) = serde_json::from_slice(body) else {
+        return format!("it answered {status} {}", without_markup(&start_of(body)));
+    };
+    let cause = match error.as_str() {
+        "invalid_client" | "unauthorized_client" => "it does not accept the client id or the client secret",
+        "invalid_grant" => "it does not accept the code, which works once",
+        _ => "it refused",
+    };
+    match error_description {
+        Some(description) => format!("{cause} ({error}: {description})"),
+        None => format!("{cause} ({error})"),
+    }
+}
