@@ -14,7 +14,7 @@
 //! | [`files`], `pages`, `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
 //! | `cluster`, `keys`, `users`, `second_factors`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
-//! | `archives`, `search`, `recent_files`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
+//! | `archives`, `search`, `recent_files`, `sizes`, `thumbnails`, `shares`, `signins`, `oidc` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
 //! | [`error`] | errors as RFC 9457 problems |
@@ -46,6 +46,7 @@ mod json_body;
 mod keys;
 mod multipart;
 mod offsite;
+mod oidc;
 mod openapi;
 mod pages;
 pub mod places;

@@ -20,8 +20,9 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     AuthenticatedRequest, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover,
-    history, https, invitations, keys, multipart, offsite, openapi, pages, quotas, recent_files, recipes,
-    records, search, second_factors, shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
+    history, https, invitations, keys, multipart, offsite, oidc, openapi, pages, quotas, recent_files,
+    recipes, records, search, second_factors, shares, sharing, signins, sizes, sync, thumbnails, uploads,
+    users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -115,6 +116,15 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(second_factors::enable),
         handle_json(second_factors::disable),
         handle(second_factors::remove),
+        handle(oidc::get),
+        handle_json(oidc::set),
+        handle(oidc::remove),
+        handle(oidc::offer),
+        handle(oidc::begin_sign_in),
+        handle_json(oidc::sign_in),
+        handle_json(oidc::begin_connection),
+        handle_json(oidc::connect),
+        handle(oidc::disconnect),
         handle(quotas::list),
         handle_json(quotas::set),
         handle(quotas::remove),

@@ -13,6 +13,7 @@ mod key_reset;
 mod keys;
 mod listing;
 mod object_versions;
+mod oidc;
 mod operator;
 mod purging;
 mod retention;

@@ -63,7 +63,8 @@ pub use self::history::reader::HistoryError;
 pub use self::history::restore::{Restore, RestoreStream, Subject};
 pub use self::initial_key::InitialKeyCreator;
 pub use self::people::keys::{
-    Authenticator, ChosenKey, PasswordError, READ_ONLY_SIGN_IN, SecondFactorError, SignInError, is_same,
+    Authenticator, ChosenKey, OidcError, PasswordError, READ_ONLY_SIGN_IN, SecondFactorError, SignInError,
+    VisitRefusal, is_same,
 };
 pub use self::people::{FirstRun, Syncs};
 pub use self::services::Services;

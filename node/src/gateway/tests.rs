@@ -20,6 +20,7 @@ mod links;
 mod local_name;
 mod moves;
 mod node;
+mod oidc;
 mod openapi;
 mod operations;
 mod past;

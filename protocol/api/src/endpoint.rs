@@ -20,6 +20,7 @@ mod content;
 mod files;
 mod history;
 mod offsite;
+mod oidc;
 mod operation;
 mod second_factor;
 mod sharing;
@@ -36,6 +37,7 @@ pub use self::content::{Content, Events, Form, Json, Lines, Nothing, Raw, Text};
 pub use self::files::*;
 pub use self::history::*;
 pub use self::offsite::*;
+pub use self::oidc::*;
 pub use self::operation::{Audience, Header, Method, Operation, Parameter, ValueKind};
 pub use self::second_factor::*;
 pub use self::sharing::*;
@@ -178,6 +180,9 @@ operations! {
 
     CreateSecondFactorSession, ListSecondFactors, CreateSecondFactorSeed, EnableSecondFactor,
     DisableSecondFactor, RemoveSecondFactor,
+
+    GetOidc, SetOidc, RemoveOidc, GetOidcOffer, BeginOidcSession, CreateOidcSession, BeginOidcConnection,
+    SetOidcConnection, RemoveOidcConnection,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     GetSummary, GetAddress,

@@ -15,6 +15,7 @@
 //! | `credentials`, `key_reset` | chosen S3 credentials; replacing the master secret |
 //! | `lock_out` | locking a stolen machine out |
 //! | `second_factor` | authenticator apps and recovery codes |
+//! | `oidc` | signing in through an OpenID Connect provider |
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
@@ -63,6 +64,7 @@ mod link;
 mod lock_out;
 mod login;
 mod mass_deletions;
+mod oidc;
 mod operations;
 mod pages;
 mod problems;
@@ -111,6 +113,7 @@ pub use link::*;
 pub use lock_out::*;
 pub use login::*;
 pub use mass_deletions::*;
+pub use oidc::*;
 pub use operations::*;
 pub use pages::*;
 pub use problems::*;

@@ -4,6 +4,7 @@ use kepler_alerts::records::Alert;
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health::ResetLeftovers;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
+use kepler_records::oidc::ProviderRecord;
 use kepler_records::sharing::person::Person;
 use kepler_types::access::{Right, User};
 use kepler_types::record::Singleton;
@@ -31,9 +32,14 @@ pub(crate) async fn leftovers(
         Some(dns) if dns.value.is_on() => secrets.predates_reset(&dns.value.settings.sealed_url).await?,
         _ => false,
     };
+    let oidc_issuer =
+        match records.get_local::<ProviderRecord>(&Singleton).await?.and_then(|stored| stored.value.0) {
+            Some(provider) if secrets.predates_reset(&provider.sealed_secret).await? => Some(provider.issuer),
+            _ => None,
+        };
     let users = records.scan::<User>().await?.records.into_iter().map(|stored| stored.value);
     let admins = users.filter(is_admin_without_access).map(|user| user.name).collect();
-    Ok(Some(ResetLeftovers { paused_backups, alerts, has_dynamic_dns, admins }))
+    Ok(Some(ResetLeftovers { paused_backups, alerts, has_dynamic_dns, oidc_issuer, admins }))
 }
 
 fn is_admin_without_access(user: &User) -> bool {

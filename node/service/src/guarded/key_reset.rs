@@ -10,6 +10,7 @@ use kepler_chunks::health;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
 use kepler_records::https::{IssuedCertificate, Renewal};
 use kepler_records::keys::FormerSecret;
+use kepler_records::oidc::ProviderRecord;
 use kepler_types::access::{Key, KeyKind, Right};
 use kepler_types::key_records::SealedSecret;
 use kepler_types::level;
@@ -126,6 +127,7 @@ async fn reset(
     cluster.forgotten.note_reset(members).boxed().await?;
     keys.reset.outlast_caches().await;
 
+    keys.oidc_settings.disconnect_everyone().boxed().await?;
     end_all_keys(services).boxed().await?;
     keys.reset.erase_key_secrets().boxed().await?;
     keys.second_factors.remove_all_second_factors().boxed().await?;
@@ -173,6 +175,8 @@ async fn sealed_secrets(records: &Records) -> Result<Vec<Vec<u8>>, ReadError> {
     sealed.extend(records.get::<Renewal>(&Singleton).await?.and_then(|renewal| renewal.value.account));
     sealed
         .extend(records.get::<DynamicDnsRecord>(&Singleton).await?.map(|dns| dns.value.settings.sealed_url));
+    let provider = records.get::<ProviderRecord>(&Singleton).await?.and_then(|stored| stored.value.0);
+    sealed.extend(provider.map(|provider| provider.sealed_secret));
     Ok(sealed)
 }
 

@@ -145,6 +145,15 @@ impl OperatorServices<'_> {
     pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
         self.services.keys.accounts.welcome(name, self.caller.clone()).boxed().await
     }
+
+    /// Sets the OpenID Connect provider, if it passes a check.
+    pub async fn set_oidc_provider(&self, new: api::NewOidcProvider) -> Result<(), AdminError> {
+        self.services.keys.oidc_settings.set_provider(new).boxed().await
+    }
+
+    pub async fn remove_oidc_provider(&self) -> Result<(), AdminError> {
+        Ok(self.services.keys.oidc_settings.remove_provider().boxed().await?)
+    }
 }
 
 /// Backups, https and alerts. Even their lists are for operators, since they name outside servers.

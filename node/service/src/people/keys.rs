@@ -9,6 +9,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `reset` | ending all keys after a theft |
+//! | `oidc_visits` | signing in through the OpenID Connect provider; connecting a user to it |
 //! | `signins` | signing in with a one-time code |
 //! | `sessions` | signing in with a password; the end of a setup link's key |
 //! | `accounts` | adding, changing and removing users; welcome codes |
@@ -17,6 +18,7 @@
 //! | `saves` | rebinding share links after an editor's save |
 //! | `links` | whether a share link's file, folder or selection is still there; ended links |
 //! | `folders` | homes, shared folders and their members |
+//! | `oidc_settings` | the stored provider, and the users' connections to it |
 //! | `second_factors` | the codes that a sign-in needs besides the password |
 //! | `users` | the records of users; checking their passwords |
 //! | `key_records` | whether a key is revoked or expired; its last use; temporary read-only keys |
@@ -31,6 +33,8 @@ mod issuer;
 mod key_records;
 mod known;
 mod links;
+mod oidc_settings;
+mod oidc_visits;
 mod passwords;
 mod reset;
 mod saves;
@@ -54,6 +58,9 @@ pub use self::key_records::READ_ONLY_SIGN_IN;
 pub use self::known::ChosenKey;
 use self::known::KnownKeys;
 use self::links::Links;
+use self::oidc_settings::OidcSettings;
+pub use self::oidc_visits::{OidcError, VisitRefusal};
+use self::oidc_visits::{OidcVisits, VisitLimits};
 use self::passwords::Passwords;
 pub use self::passwords::{PasswordError, SecondFactorError};
 use self::reset::KeyReset;
@@ -76,6 +83,7 @@ pub struct KeyLayers {
     pub key_records: Arc<KeyRecords>,
     pub(crate) users: Arc<Users>,
     pub(crate) second_factors: Arc<SecondFactors>,
+    pub(crate) oidc_settings: Arc<OidcSettings>,
     pub(crate) shared_folders: Arc<SharedFolders>,
     pub(crate) links: Arc<Links>,
     pub(crate) saves: SaveFollower,
@@ -84,6 +92,7 @@ pub struct KeyLayers {
     pub(crate) accounts: Arc<Accounts>,
     pub sessions: Arc<Sessions>,
     pub sign_in_codes: Arc<SignInCodes>,
+    pub oidc_visits: Arc<OidcVisits>,
     pub(crate) reset: Arc<KeyReset>,
 }
 
@@ -122,6 +131,13 @@ impl KeyLayers {
             secrets: secrets.clone(),
             users: users.clone(),
             unstored_attempts: UnstoredAttempts::default(),
+        });
+        let oidc_settings = Arc::new(OidcSettings {
+            names: names.clone(),
+            records: records.clone(),
+            procedures: procedures.clone(),
+            secrets: secrets.clone(),
+            users: users.clone(),
         });
         let shared_folders = Arc::new(SharedFolders {
             store: handles.store.clone(),
@@ -199,6 +215,15 @@ impl KeyLayers {
             authenticator: authenticator.clone(),
             issuer: issuer.clone(),
         });
+        let oidc_visits = Arc::new(OidcVisits {
+            store: handles.store.clone(),
+            secrets: secrets.clone(),
+            users: users.clone(),
+            second_factors: second_factors.clone(),
+            settings: oidc_settings.clone(),
+            sessions: sessions.clone(),
+            limits: VisitLimits::default(),
+        });
         let reset = Arc::new(KeyReset {
             records: records.clone(),
             procedures: procedures.clone(),
@@ -213,6 +238,7 @@ impl KeyLayers {
             key_records,
             users,
             second_factors,
+            oidc_settings,
             shared_folders,
             links,
             saves: SaveFollower::new(storage, known),
@@ -221,6 +247,7 @@ impl KeyLayers {
             accounts,
             sessions,
             sign_in_codes,
+            oidc_visits,
             reset,
         }
     }

@@ -7,7 +7,7 @@ use super::client::{Answer, Gateway, p};
 use super::s3_client::{S3, text};
 use super::users::{OWNER, id_of};
 
-const PASSWORD: &str = "correct horse";
+pub const PASSWORD: &str = "correct horse";
 
 impl Gateway {
     /// Adds a user with these further grants, and returns the token of their first device.

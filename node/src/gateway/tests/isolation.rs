@@ -2,8 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use kepler_api::Durability;
 use kepler_api::endpoint::OPERATIONS;
 use kepler_http::routes::Resource;
+use kepler_records::oidc::{Connection, ConnectionRecord, Provider, ProviderRecord};
+use kepler_types::access::User;
+use kepler_types::record::Singleton;
 use serde_json::{Value, json};
 
 use super::accounts::grants;
@@ -107,6 +111,15 @@ does POST /v1/second-factor/enable {"password": "a guess", "secret": "AAAAAAAAAA
 does POST /v1/second-factor/disable {"password": "a guess", "otp": "123456"}
 does DELETE /v1/second-factors/anna
 does DELETE /v1/second-factors/ben
+sees GET /v1/oidc
+does PUT /v1/oidc {"issuer": "http://127.0.0.1:9", "client_id": "a", "client_secret": "a"}
+does DELETE /v1/oidc
+open GET /v1/oidc/offer
+open POST /v1/oidc/sign-in
+does POST /v1/oidc/session {"ticket": "00", "code": "a", "state": "a"}
+open POST /v1/oidc/connect {"password": "a guess"}
+does PUT /v1/oidc/connection {"ticket": "00", "code": "a", "state": "a"}
+open DELETE /v1/oidc/connection
 open GET /metrics
 does HEAD /v1/files/anna/a
 does GET /v1/stat/anna/a
@@ -281,9 +294,24 @@ async fn send(gateway: &Gateway, token: &str, [_, method, path, rest]: [&str; 4]
     }
 }
 
+/// Connects Anna to a provider that nobody calls.
+async fn connect_anna(gateway: &Gateway) {
+    let records = &gateway.node.services.records;
+    let issuer = "http://127.0.0.1:9".to_owned();
+    let provider = Provider { id: 1, issuer, client_id: "kepler".to_owned(), sealed_secret: Vec::new() };
+    records.put(&Singleton, &ProviderRecord(Some(provider)), Durability::Quorum).await.unwrap();
+    let users = records.scan::<User>().await.unwrap().records;
+    let anna =
+        users.into_iter().map(|stored| stored.value).find(|user| user.name.as_str() == "anna").unwrap();
+    let connection =
+        Connection { provider: 1, subject: SECRET.to_owned(), epoch: 0, connected_at: anna.created_at };
+    records.put(&anna.id, &ConnectionRecord(Some(connection)), Durability::Quorum).await.unwrap();
+}
+
 /// Fills Anna's folder, and returns [`REQUESTS`] with her ids.
 async fn move_in(gateway: &Gateway) -> String {
     let device = gateway.add_user("anna", grants(&["read"], &format!("{SECRET}/"))).await;
+    connect_anna(gateway).await;
     let done = async |token: &str, request: &str, body: Value| {
         let answer = gateway.by(token, request, body.to_string()).await;
         assert!(answer.status < 300, "{request}: {}", answer.json());
@@ -325,9 +353,18 @@ async fn move_in(gateway: &Gateway) -> String {
 /// All that the operator can list.
 async fn everything(gateway: &Gateway) -> Vec<Value> {
     let mut lists = Vec::new();
-    for list in
-        ["files", "trash", "versions/anna/a", "snapshots", "uploads", "users", "https", "backups", "alerts"]
-    {
+    for list in [
+        "files",
+        "trash",
+        "versions/anna/a",
+        "snapshots",
+        "uploads",
+        "users",
+        "https",
+        "backups",
+        "alerts",
+        "oidc",
+    ] {
         lists.push(gateway.by(OWNER, &format!("GET /v1/{list}"), "").await.json());
     }
     let keys = gateway.by(OWNER, "GET /v1/keys", "").await.json();

@@ -66,7 +66,7 @@ impl Operation {
     pub fn tag(&self) -> &'static str {
         match self.module.rsplit("::").next().unwrap_or_default() {
             "writing" => "files",
-            "second_factor" => "access",
+            "oidc" | "second_factor" => "access",
             subject => subject,
         }
     }

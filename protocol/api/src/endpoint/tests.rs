@@ -49,6 +49,7 @@ fn every_declaration_is_in_the_table() {
         include_str!("files.rs"),
         include_str!("history.rs"),
         include_str!("offsite.rs"),
+        include_str!("oidc.rs"),
         include_str!("second_factor.rs"),
         include_str!("sharing.rs"),
         include_str!("sync.rs"),

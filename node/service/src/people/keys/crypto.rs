@@ -51,6 +51,12 @@ impl Secret {
         hex::encode(&tag.as_ref()[..bytes])
     }
 
+    /// The key that encrypts the tickets of visits to the OpenID Connect provider.
+    pub fn ticket_key(&self) -> [u8; 32] {
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), b"oidc/tickets");
+        std::array::from_fn(|at| tag.as_ref()[at])
+    }
+
     /// The id of the key that `S3_ACCESS_KEY` creates.
     pub fn initial_id(&self, name: &ChosenId) -> KeyId {
         let tag =

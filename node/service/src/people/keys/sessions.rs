@@ -73,16 +73,11 @@ impl Sessions {
                     user
                 }
             };
-            let owner = Owner { name: user.name, id: user.id.clone(), is_device: true, epoch: user.epoch };
-            let maker =
-                Maker { id: CallerId::Key(user.id), owner: Some(owner.clone()), until: None, is_home_only };
-            let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
-            let device = api::NewKey { name, ..api::NewKey::default() };
             if is_alone {
+                let (device, maker) = new_device(&device_owner(user), &new.device, is_home_only);
                 return Ok(self.key_records.add_temporary(self.issuer.draft(device, maker).await?, None)?);
             }
-            self.issuer.make_room(&owner).await?;
-            let key = self.issuer.create_key(device, maker).await?;
+            let key = self.create_device(user, &new.device, is_home_only).await?;
             // The device is signed in all the same, and is asked for the password when it purges.
             if let Err(error) = self.users.note_password(&key.id).await {
                 warn!(%error, key = %key.id, "could not record that a password was typed");
@@ -92,6 +87,19 @@ impl Sessions {
             }
             Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
         })
+    }
+
+    /// Creates the key of a device on which `user` has proved who they are.
+    pub(super) async fn create_device(
+        &self,
+        user: User,
+        name: &str,
+        is_home_only: bool,
+    ) -> Result<api::CreatedKey, WriteError> {
+        let owner = device_owner(user);
+        self.issuer.make_room(&owner).await?;
+        let (device, maker) = new_device(&owner, name, is_home_only);
+        self.issuer.create_key(device, maker).await
     }
 
     /// Changes the password of the user whose device is `device`.
@@ -148,6 +156,17 @@ impl Sessions {
         let hash = self.passwords.hash(password).await?;
         Ok(if is_marked { password_mark::add(hash) } else { hash })
     }
+}
+
+fn device_owner(user: User) -> Owner {
+    Owner { name: user.name, id: user.id, is_device: true, epoch: user.epoch }
+}
+
+fn new_device(owner: &Owner, name: &str, is_home_only: bool) -> (api::NewKey, Maker) {
+    let name = name.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
+    let maker =
+        Maker { id: CallerId::Key(owner.id.clone()), owner: Some(owner.clone()), until: None, is_home_only };
+    (api::NewKey { name, ..api::NewKey::default() }, maker)
 }
 
 fn check_length(password: &str) -> Result<(), PasswordError> {

@@ -11,6 +11,8 @@ pub struct ResetLeftovers {
     pub alerts: Vec<AlertInfo>,
     /// Whether the update URL of dynamic DNS is older than the reset.
     pub has_dynamic_dns: bool,
+    /// The OpenID Connect provider, if its client secret is older than the reset.
+    pub oidc_issuer: Option<String>,
     /// The admins with neither a password nor an open welcome link.
     pub admins: Vec<UserName>,
 }
@@ -37,6 +39,10 @@ impl ResetLeftovers {
         if self.has_dynamic_dns {
             let remedy = Remedy::new("replace-dynamic-dns", "Set up dynamic DNS with new credentials.");
             remedies.push(remedy.command("kepler https follow --help"));
+        }
+        if let Some(issuer) = &self.oidc_issuer {
+            let text = format!("Check that {issuer} is your sign-in provider, and set a new client secret.");
+            remedies.push(Remedy::new("replace-oidc-secret", text).command("kepler oidc set --help"));
         }
         remedies
     }
