@@ -1,6 +1,7 @@
 //! The records that a backup holds beside the files. `coverage` says which those are.
 
 mod coverage;
+mod oidc;
 mod second_factors;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ use kepler_types::record::{Record, to_cbor};
 use kepler_types::shard::Redundancy;
 use minicbor::{Decode, Encode};
 
+use self::oidc::SavedProvider;
 use self::second_factors::SavedFactor;
 use super::Backups;
 use crate::is_same;
@@ -67,14 +69,16 @@ pub(super) struct Settings {
     /// By the user's id.
     #[n(30)]
     second_factors: Option<BTreeMap<KeyId, SavedFactor>>,
+    #[n(31)]
+    provider: Option<SavedProvider>,
 }
 
 impl Settings {
     /// Leaves out the redundancy, the logins' certificates, and the rules that can expire files or history. A cluster that has
     /// changed one must not get it back with its files.
     pub fn without_rules(self) -> Self {
-        let Self { secrets, keys, buckets, users, chosen_keys, second_factors, .. } = self;
-        Self { secrets, keys, buckets, users, chosen_keys, second_factors, ..Self::default() }
+        let Self { secrets, keys, buckets, users, chosen_keys, second_factors, provider, .. } = self;
+        Self { secrets, keys, buckets, users, chosen_keys, second_factors, provider, ..Self::default() }
     }
 
     /// Leaves out all that proves an identity. A thief may know it, or have written it into the repository.
@@ -89,6 +93,7 @@ impl Settings {
             chosen_keys: None,
             login_secrets: None,
             second_factors: None,
+            provider: None,
             ..self
         }
     }
@@ -127,6 +132,7 @@ impl Backups {
         let users = self.all::<User>().await?.filter(|(_, user)| !user.is_removed);
         let mut users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
         let second_factors = Box::pin(self.export_second_factors(&mut users)).await?;
+        let provider = Box::pin(self.export_provider(&users)).await?;
         let mut chosen_keys = BTreeMap::new();
         for (name, alias) in self.all::<KeyAlias>().await? {
             chosen_keys.insert(name.to_string(), self.keys.authenticator.open_alias(alias).await?);
@@ -142,6 +148,7 @@ impl Backups {
             lifecycles: self.all().await?.collect(),
             users,
             second_factors: Some(second_factors),
+            provider,
             folders: Some(folders),
             redundancy: Some(self.recoder.roster()?.redundancy()),
             copies: self.recoder.roster()?.arrangement.copies,
@@ -168,6 +175,7 @@ impl Backups {
         self.put_missing(lost_homes.map(|folder| (folder.id, folder.clone()))).await?;
         Box::pin(self.import_second_factors(settings)).await?;
         let mut written = self.put_missing(settings.users.clone()).await?;
+        written += Box::pin(self.import_provider(settings)).await?;
         let mut policies = settings.policies.clone();
         // A shorter default would expire history that this cluster has already.
         if let Some(days) = settings.history_days.filter(|days| *days > self.history_days()) {
