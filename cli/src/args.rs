@@ -10,6 +10,7 @@ mod help;
 mod history;
 mod https;
 mod mount;
+mod oidc;
 mod parsing;
 mod prefix;
 mod setup;
@@ -39,6 +40,7 @@ pub use self::files::{Append, Copy, Find, Get, Most, Put};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
+pub use self::oidc::Oidc;
 pub use self::parsing::{command, parse};
 pub use self::setup::{Init, Invite, Join, Reset, UnitHook};
 pub use self::sharing::Sharing;
@@ -585,6 +587,9 @@ In /etc/fstab:
     /// Add and remove people who sign in with a password.
     #[command(subcommand)]
     User(User),
+    /// Let users sign in through an OpenID Connect provider.
+    #[command(subcommand)]
+    Oidc(Oidc),
     /// Print a one-time link that signs a browser in with your permissions.
     Open,
     /// Get and renew a trusted certificate for the cluster.

@@ -24,6 +24,7 @@ mod login;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod names;
+mod oidc;
 mod operate;
 mod put;
 mod quota;
@@ -256,6 +257,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::User(command) => user::run(&client, output, command).await,
         Command::Open => web_links::open(&client, output).await,
         Command::Https(command) => https::run(&client, output, command).await,
+        Command::Oidc(command) => oidc::run(&client, output, command).await,
         Command::Invite(flags) => invite::run(&client, output, flags).await,
         Command::Share(share) => keys::share(&client, output, share).await,
         Command::Node { .. }

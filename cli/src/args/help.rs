@@ -27,7 +27,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Transfer", &["put", "get", "cat", "append", "sync", "mount"]),
     ("File", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("History", &["log", "restore", "undelete", "snapshot", "history"]),
-    ("Access", &["login", "logout", "open", "share", "access", "user", "key", "quota"]),
+    ("Access", &["login", "logout", "open", "share", "access", "user", "oidc", "key", "quota"]),
     (
         "Operator",
         &[
