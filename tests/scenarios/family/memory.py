@@ -20,6 +20,7 @@ import struct
 import subprocess
 import sys
 import time
+import urllib.request
 import zlib
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -280,6 +281,28 @@ def second_factors(_: int) -> None:
     member("GET /v1/second-factors")
     member("POST /v1/second-factor/disable", {"password": PASSWORD, "otp": codes[1]})
     admin("DELETE /v1/second-factors/{name}", name="anna")
+
+
+def visit_provider(departure):
+    with urllib.request.urlopen(f"{departure['authorization_url']}&subject=anna") as answer:
+        return {"ticket": departure["ticket"], **json.load(answer)}
+
+
+@scenario
+def provider(_):
+    admin("PUT /v1/oidc", {"issuer": "http://127.0.0.1:8246", "client_id": "kepler", "client_secret": "client-secret"})
+    member("GET /v1/oidc")
+    member("GET /v1/oidc/offer")
+    member("PUT /v1/oidc/connection", visit_provider(member("POST /v1/oidc/connect", {"password": PASSWORD})))
+    # `call` would send each of these twice.
+    returned = visit_provider(client.send("POST", "/v1/oidc/sign-in", b"", {})[1])
+    status, session = client.send("POST", "/v1/oidc/session", returned, {})
+    assert status == 200, session
+    member("DELETE /v1/keys/{id}", id=session["token"].split(".")[0])
+    member("POST /v1/oidc/session", {**returned, "ticket": "00"}, status=403)
+    member("DELETE /v1/oidc/connection")
+    admin("DELETE /v1/oidc")
+    member("POST /v1/oidc/sign-in", status=409)
 
 
 @scenario
