@@ -13,6 +13,7 @@
 	import Logo from '$lib/components/Logo.svelte';
 	import ManageNav from '$lib/components/ManageNav.svelte';
 	import SaveDialog from '$lib/components/SaveDialog.svelte';
+	import ProviderReturn from '$lib/components/signin/ProviderReturn.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
 	import SignInLink from '$lib/components/signin/SignInLink.svelte';
 	import Welcome from '$lib/components/signin/Welcome.svelte';
@@ -30,6 +31,7 @@
 	import { failover } from '$lib/state/failover.svelte';
 	import { inbox } from '$lib/state/inbox';
 	import { live } from '$lib/state/live.svelte';
+	import { isReturnFromProvider } from '$lib/state/provider-visit';
 	import { saving } from '$lib/state/saving.svelte';
 	import { mayOpen, OWNER_PAGES, tabsFor } from '$lib/state/screens';
 	import { cancelScrollRestore, restoreScroll } from '$lib/state/scroll';
@@ -49,6 +51,7 @@
 	const trouble = $derived(live.summary?.tone === 'warn' || live.summary?.tone === 'bad' ? SUMMARY_STYLES[live.summary.tone] : null);
 	const signInCode = $derived(readSignInCode(page.url.hash));
 	const welcome = $derived(readWelcome(page.url.hash));
+	const isFromProvider = $derived(isReturnFromProvider(page.url));
 	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
 	/** The guide needs no sign-in and no working cluster. */
@@ -59,7 +62,7 @@
 	 */
 	const isInstallable = $derived(!friend && (isSecureContext || !isIos(navigator)));
 
-	const identity = $derived(friend || showsGuide || welcome || signInCode !== null ? undefined : session.me?.id);
+	const identity = $derived(friend || showsGuide || welcome || isFromProvider || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
 		if (identity !== undefined && !isAllowed) void goto(start, { replaceState: true });
 	});
@@ -153,6 +156,8 @@
 	<main class="gate" id="main">{#key welcome.code}<Welcome {...welcome} />{/key}</main>
 {:else if signInCode !== null}
 	<main class="gate" id="main">{#key signInCode}<SignInLink code={signInCode} />{/key}</main>
+{:else if isFromProvider}
+	<main class="gate" id="main"><ProviderReturn /></main>
 {:else if session.needed}
 	<main class="gate" id="main"><SignIn /></main>
 {:else if page.url.pathname === OWNER_PAGES.setup}

@@ -8,6 +8,7 @@ import * as folders from './folders';
 import * as handover from './handover';
 import * as history from './history';
 import * as https from './https';
+import * as oidc from './oidc';
 import * as quotas from './quotas';
 import * as redundancy from './redundancy';
 import * as restore from './restore';
@@ -18,7 +19,7 @@ import * as syncs from './syncs';
 import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, quotas, redundancy, restore, secondFactors, shares, sharing, syncs, tasks, users };
+export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, oidc, quotas, redundancy, restore, secondFactors, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
 export { errorOf } from './lines';
 export type { Picture } from './browse';

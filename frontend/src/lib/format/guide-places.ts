@@ -48,7 +48,7 @@ export const REMEDIES: Topic[] = [
 	['HTTPS', 'renewal', 'check-https'],
 	['RECOVERY', 'machines-were-restored', 'readmit-machines'],
 	['RECOVERY', 'export-the-files-from-the-disks', 'export-unnamed'],
-	['THEFT', '4-replace-backups-and-alerts', 'replace-backup replace-alert replace-dynamic-dns'],
+	['THEFT', '4-replace-backups-and-alerts', 'replace-backup replace-alert replace-dynamic-dns replace-oidc-secret'],
 	['THEFT', '5-let-people-back-in', 'link-admin']
 ];
 

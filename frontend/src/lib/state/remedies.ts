@@ -35,6 +35,7 @@ export function buttonFor(remedy: Remedy): RemedyButton | null {
 		'replace-backup': { label: 'Show the backups', href: OWNER_PAGES.backups },
 		'replace-alert': { label: 'Show the alerts', href: '/settings' },
 		'replace-dynamic-dns': { label: 'Show https', href: OWNER_PAGES.https },
+		'replace-oidc-secret': { label: 'Show the provider', href: '/people' },
 		'check-tasks': { label: 'Show the tasks', href: OWNER_PAGES.tasks }
 	};
 	return buttons[remedy.action] ?? null;

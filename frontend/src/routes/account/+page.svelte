@@ -1,10 +1,11 @@
-<!-- A user's own account: folders, password, second factor, devices and apps. -->
+<!-- A user's own account: folders, password, second factor, provider, devices and apps. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { goto } from '$app/navigation';
 	import AppKeyDialog from '$lib/components/account/AppKeyDialog.svelte';
 	import KeySession from '$lib/components/account/KeySession.svelte';
 	import PasswordDialog from '$lib/components/account/PasswordDialog.svelte';
+	import ProviderConnection from '$lib/components/account/ProviderConnection.svelte';
 	import SecondFactor from '$lib/components/account/SecondFactor.svelte';
 	import Appearance from '$lib/components/Appearance.svelte';
 	import GuideLink from '$lib/components/GuideLink.svelte';
@@ -24,11 +25,13 @@
 	const name = $derived(session.user?.name ?? '');
 	const list = new KeyList(({ kind, user }) => kind === 'key' && user === name);
 	let dialog = $state<'password' | 'device' | 'app' | 'sign-out' | null>(null);
+	let closedDialogs = $state(0);
 
 	onMount(() => void quotas.load());
 
 	function onclose(): void {
 		dialog = null;
+		closedDialogs += 1;
 		void list.load();
 	}
 
@@ -55,6 +58,8 @@
 		</section>
 
 		<SecondFactor user={name} />
+		<!-- A sign-out of the other devices ends the connection. -->
+		{#key closedDialogs}<ProviderConnection user={name} />{/key}
 
 		<section class="card">
 			<header><h2>Devices and apps</h2><a href="/connect">How to connect</a></header>

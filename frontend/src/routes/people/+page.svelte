@@ -10,6 +10,7 @@
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
 	import OnlyAdminNotice from '$lib/components/people/OnlyAdminNotice.svelte';
 	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
+	import ProviderCard from '$lib/components/people/ProviderCard.svelte';
 	import RemoveFactorDialog from '$lib/components/people/RemoveFactorDialog.svelte';
 	import ResetDialog from '$lib/components/people/ResetDialog.svelte';
 	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
@@ -109,6 +110,8 @@
 			{/snippet}
 		</Loaded>
 	</section>
+
+	<ProviderCard />
 </div>
 
 {#if dialog?.kind === 'add'}<PersonDialog {onsaved} {onclose} />

@@ -1,6 +1,8 @@
-<!-- Signs in with a name and a password, or with a key or the cluster's token. Without any account, it asks for no password. -->
+<!-- Signs in with a name and a password, through the provider, or with a key or the cluster's token. Without any account, it asks for no password. -->
 <script lang="ts">
-	import { api } from '$lib/api';
+	import { onMount } from 'svelte';
+	import { api, type OidcDeparture } from '$lib/api';
+	import { leaveForProvider } from '$lib/state/provider-visit';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { CODE_MESSAGES, PasswordSignIn } from '$lib/state/second-factor.svelte';
 	import { session } from '$lib/state/session.svelte';
@@ -19,6 +21,10 @@
 		if (!offersPassword) return hasUsers.poll(REFRESH_MS);
 	});
 
+	const offer = new Remote(api.oidc.offer);
+	const provider = $derived(offer.value?.origin === location.origin ? offer.value.provider : null);
+	onMount(() => offer.start());
+
 	let usesKey = $state(false);
 	let user = $state('');
 	let password = $state('');
@@ -33,6 +39,13 @@
 		if (!usesKey) await signIn.submit({ user: user.trim(), password });
 		else if (!(await session.signIn(token.trim(), stay))) throw new Error('This token is wrong, has expired or was revoked.');
 	});
+
+	/** The tab leaves after the request, because it warns of leaving while one runs. */
+	async function useProvider(): Promise<void> {
+		let departure: OidcDeparture | undefined;
+		await submission.run(async () => void (departure = await api.oidc.beginSignIn()));
+		if (departure) leaveForProvider(departure, 'sign-in');
+	}
 
 	function switchMethod(): void {
 		usesKey = !usesKey;
@@ -56,8 +69,11 @@
 			{#if signIn.needsCode}<CodeField takesFocus bind:value={signIn.otp} />{/if}
 			<p class="hint">You stay signed in until you sign out. Forgot your password? Ask the administrator. <GuideLink page="WEB" section="sign-in" text="Help" /></p>
 		{/if}
-		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
+		{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 		{#if usesKey || offersPassword}<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>{/if}
+		{#if provider && offersPassword && !usesKey}
+			<button type="button" class="button" disabled={submission.busy} onclick={() => void useProvider()}><span class="cut">Sign in with <span translate="no">{provider}</span></span></button>
+		{/if}
 		<button type="button" class="button bare" onclick={switchMethod}>{#if !usesKey}Use a key or token{:else if offersPassword}Use a name and password{:else}Back{/if}</button>
 		{#if session.me && !session.signedIn}
 			<button type="button" class="button" onclick={() => session.skipSignIn()}>Continue without signing in</button>
