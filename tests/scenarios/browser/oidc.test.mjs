@@ -57,6 +57,11 @@ test('an admin sets a provider, and a user connects it and signs in through it',
 	const welcomeLink = await createUser(node, { name: 'Zoë' });
 
 	const page = await open(browser, node.url, { fresh: true, allow: [ALLOW.token, REFUSALS, new RegExp(provider.url)] });
+	// Without a listener, Playwright would accept "Leave site?" unseen.
+	page.on('dialog', (dialog) => {
+		page.complaints.push(`the browser asked: ${dialog.type()}`);
+		return dialog.accept();
+	});
 	await press(page, BUTTON);
 	await signInAtProvider(page);
 	await page.getByText('is not connected to anyone here').waitFor();

@@ -24,9 +24,9 @@
 		}
 	}
 
-	/** The tab leaves only now, because it warns of leaving while a request runs. */
+	/** The dialog calls this before its action has ended, and until then the tab would warn of leaving. */
 	function close(): void {
-		if (departure) leaveForProvider(departure, 'connect');
+		if (departure) setTimeout(leaveForProvider, 0, departure, 'connect');
 		onclose();
 	}
 </script>
