@@ -98,6 +98,11 @@ test('an admin sets a provider, and a user connects it and signs in through it',
 	await press(page, 'Disconnect…');
 	await press(page, 'Disconnect');
 	await page.getByText('Not connected.').waitFor();
+
+	provider.stop();
+	await press(page, 'Sign out');
+	await press(page, BUTTON);
+	await page.getByText(/^Use your password for now.*Connection refused/).waitFor();
 	await press(admin, 'Remove…');
 	await press(admin, 'Remove');
 	await admin.getByRole('button', { name: 'Set up…' }).waitFor();

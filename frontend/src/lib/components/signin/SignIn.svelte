@@ -45,6 +45,7 @@
 		let departure: OidcDeparture | undefined;
 		await submission.run(async () => void (departure = await api.oidc.beginSignIn()));
 		if (departure) leaveForProvider(departure, 'sign-in');
+		else submission.error = `Use your password for now. Signing in with ${provider} failed: ${submission.error}`;
 	}
 
 	function switchMethod(): void {
