@@ -15,6 +15,13 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 const MAX_ANSWER_KIB: usize = 256;
 
+/// The TLS errors of common mistakes, by the name that rustls prints.
+const TLS_CAUSES: &[(&str, &str)] = &[
+    ("UnknownIssuer", "its certificate is not trusted: add its CA to the system of each machine"),
+    ("CaUsedAsEndEntity", "its certificate is self-signed or that of a CA: give it one that a CA has issued"),
+    ("InvalidContentType", "it does not use https on this port"),
+];
+
 /// RFC 6749, section 5.2.
 #[derive(Deserialize)]
 struct ErrorResponse {
@@ -62,11 +69,11 @@ fn broken(error: reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("it did not answer within {} s", ANSWER_WITHIN.as_secs());
     }
-    let cause = http::cause(error).to_string();
-    if cause.contains("UnknownIssuer") {
-        return "its certificate is not trusted: add its CA to the system of each machine".to_owned();
-    }
-    cause
+    in_plain_words(&http::cause(error).to_string()).to_owned()
+}
+
+fn in_plain_words(cause: &str) -> &str {
+    TLS_CAUSES.iter().find(|(name, _)| cause.contains(*name)).map_or(cause, |(_, words)| *words)
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> String {
@@ -81,5 +88,22 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
     match error_description {
         Some(description) => format!("{cause} ({error}: {description})"),
         None => format!("{cause} ({error})"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn common_tls_errors_are_explained() {
+        for (cause, words) in [
+            ("invalid peer certificate: UnknownIssuer", "add its CA"),
+            ("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))", "self-signed"),
+            ("received corrupt message of type InvalidContentType", "does not use https"),
+            ("Connection refused (os error 111)", "Connection refused"),
+        ] {
+            assert!(in_plain_words(cause).contains(words), "{cause}");
+        }
     }
 }
