@@ -44,13 +44,18 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// This provider in place of `stored`. The same issuer keeps its connections.
+    /// This provider in place of `stored`. The same issuer keeps its connections, also if it gains or loses a final slash.
     #[must_use]
     pub fn replacing(self, stored: Option<Self>) -> Self {
         match stored {
-            Some(stored) if stored.issuer == self.issuer => Self { id: stored.id, ..self },
+            Some(stored) if stored.has_issuer(&self.issuer) => Self { id: stored.id, ..self },
             _ => self,
         }
+    }
+
+    /// Both spellings have the same discovery document.
+    pub fn has_issuer(&self, issuer: &str) -> bool {
+        self.issuer.trim_end_matches('/') == issuer.trim_end_matches('/')
     }
 }
 

@@ -27,6 +27,7 @@ fn only_the_same_issuer_keeps_the_id_of_a_provider() {
     let new = || provider(2, "https://a.example");
     assert_eq!(new().replacing(Some(provider(1, "https://a.example"))), Provider { id: 1, ..new() });
     assert_eq!(new().replacing(Some(provider(1, "https://b.example"))), new());
+    assert_eq!(new().replacing(Some(provider(1, "https://a.example/"))), Provider { id: 1, ..new() });
     assert_eq!(new().replacing(None), new());
 }
 

@@ -53,7 +53,7 @@ impl Backups {
         let Some(saved) = &settings.provider else { return Ok(0) };
         let stored = &self.keys.oidc_settings;
         stored.restore_provider(&saved.issuer, &saved.client_id, &saved.client_secret).await?;
-        let Some(provider) = stored.provider().await?.filter(|provider| provider.issuer == saved.issuer)
+        let Some(provider) = stored.provider().await?.filter(|provider| provider.has_issuer(&saved.issuer))
         else {
             return Ok(0);
         };
