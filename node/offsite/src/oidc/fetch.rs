@@ -35,16 +35,18 @@ pub(super) async fn fetch<T: DeserializeOwned>(
     subject: &str,
     secrets: &[&str],
 ) -> Result<T, ProviderFailure> {
-    let failure = |cause: &str| {
-        let cause = secrets.iter().fold(cause.to_owned(), |text, secret| text.replace(secret, "…"));
-        ProviderFailure(format!("cannot get the provider's {subject}: {}", quote(&cause)))
-    };
+    let failure =
+        |cause: &str| ProviderFailure(format!("cannot get the provider's {subject}: {}", quote(cause)));
     let (status, body) = read(request).await.map_err(|cause| failure(&cause))?;
     if !status.is_success() {
-        return Err(failure(&refusal(status, &body)));
+        return Err(failure(&refusal(status, &body, secrets)));
     }
     serde_json::from_slice(&body).map_err(|error| {
-        if error.is_data() { failure(&error.to_string()) } else { failure("its answer is not JSON") }
+        if error.is_data() {
+            failure(&hide(&error.to_string(), secrets))
+        } else {
+            failure("its answer is not JSON")
+        }
     })
 }
 
@@ -76,24 +78,35 @@ fn in_plain_words(cause: &str) -> &str {
     TLS_CAUSES.iter().find(|(name, _)| cause.contains(*name)).map_or(cause, |(_, words)| *words)
 }
 
-fn refusal(status: StatusCode, body: &[u8]) -> String {
+fn refusal(status: StatusCode, body: &[u8], secrets: &[&str]) -> String {
     let Ok(ErrorResponse { error, error_description }) = serde_json::from_slice(body) else {
-        return format!("it answered {status} {}", without_markup(&start_of(body)));
+        return format!("it answered {status} {}", hide(&without_markup(&start_of(body)), secrets));
     };
     let cause = match error.as_str() {
         "invalid_client" | "unauthorized_client" => "it does not accept the client id or the client secret",
         "invalid_grant" => "it does not accept the code, which works once",
         _ => "it refused",
     };
-    match error_description {
-        Some(description) => format!("{cause} ({error}: {description})"),
-        None => format!("{cause} ({error})"),
-    }
+    let words =
+        error_description.map_or_else(|| error.clone(), |description| format!("{error}: {description}"));
+    format!("{cause} ({})", hide(&words, secrets))
+}
+
+/// Only for the provider's words. A gap in our own would spell out a secret such as `secret`.
+fn hide(words: &str, secrets: &[&str]) -> String {
+    secrets.iter().fold(words.to_owned(), |words, secret| words.replace(secret, "…"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_is_hidden_only_in_the_words_of_the_provider() {
+        let body = br#"{"error": "invalid_client", "error_description": "not secret"}"#;
+        let text = refusal(StatusCode::UNAUTHORIZED, body, &["secret"]);
+        assert!(text.ends_with("the client secret (invalid_client: not …)"), "{text}");
+    }
 
     #[test]
     fn common_tls_errors_are_explained() {

@@ -17,7 +17,7 @@ const MAX_SUBJECT_BYTES: usize = 255;
 /// How far the provider's clock may be behind this node's.
 const CLOCK_LEEWAY_SECS: u64 = 60;
 
-const WRONG_ALGORITHM: &str = "is not signed with a public key: choose RS256 or ES256 at the provider";
+const WRONG_ALGORITHM: &str = "has an unsupported signature: choose RS256 or ES256 at the provider";
 
 /// Each key is read by itself, so that one of an unknown kind does no harm.
 #[derive(Deserialize)]
