@@ -40,12 +40,15 @@
 		else if (!(await session.signIn(token.trim(), stay))) throw new Error('This token is wrong, has expired or was revoked.');
 	});
 
+	/** Apart from `submission`, so that a provider that hangs does not block the password. */
+	const departing = new Submission();
+
 	/** The tab leaves after the request, because it warns of leaving while one runs. */
 	async function useProvider(): Promise<void> {
 		let departure: OidcDeparture | undefined;
-		await submission.run(async () => void (departure = await api.oidc.beginSignIn()));
+		await departing.run(async () => void (departure = await api.oidc.beginSignIn()));
 		if (departure) leaveForProvider(departure, 'sign-in');
-		else submission.error = `Use your password for now. Signing in with ${provider} failed: ${submission.error}`;
+		else submission.error = `Use your password for now. Signing in with ${provider} failed: ${departing.error}`;
 	}
 
 	function switchMethod(): void {
@@ -73,7 +76,7 @@
 		{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 		{#if usesKey || offersPassword}<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>{/if}
 		{#if provider && offersPassword && !usesKey}
-			<button type="button" class="button" disabled={submission.busy} onclick={() => void useProvider()}><span class="cut">Sign in with <span translate="no">{provider}</span></span></button>
+			<button type="button" class="button" disabled={departing.busy} onclick={() => void useProvider()}><span class="cut">Sign in with <span translate="no">{provider}</span></span></button>
 		{/if}
 		<button type="button" class="button bare" onclick={switchMethod}>{#if !usesKey}Use a key or token{:else if offersPassword}Use a name and password{:else}Back{/if}</button>
 		{#if session.me && !session.signedIn}
