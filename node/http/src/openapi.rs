@@ -2,8 +2,9 @@
 
 use kepler_api as api;
 use kepler_api::endpoint::{Method, Operation, Parameter, ValueKind};
-use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use crate::error::PROBLEM_JSON;
@@ -21,7 +22,8 @@ fn one_line(doc: &str) -> String {
 
 pub(crate) fn document(handlers: &[Handler]) -> Value {
     let settings = SchemaSettings::draft2020_12()
-        .with(|settings| settings.definitions_path = "/components/schemas".into());
+        .with(|settings| settings.definitions_path = "/components/schemas".into())
+        .with_transform(RecursiveTransform(widen_integer));
     let mut schemas = settings.into_generator();
     let problem = json!({
         "description": "The request failed. `type` names the cause, and `detail` says what to do.",
@@ -49,6 +51,13 @@ pub(crate) fn document(handlers: &[Handler]) -> Value {
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
         },
     })
+}
+
+/// Declares a large unsigned integer as `int64`. Generators take a format that they do not know for 32 signed bits.
+fn widen_integer(schema: &mut Schema) {
+    if matches!(schema.get("format").and_then(Value::as_str), Some("uint" | "uint32" | "uint64")) {
+        schema.insert("format".to_owned(), "int64".into());
+    }
 }
 
 /// Rewrites a choice between documented words as an `enum`. Generators misread a `oneOf` of constants.
@@ -103,7 +112,7 @@ fn parameter(operation: &Operation, parameter: &Parameter) -> Value {
     let is_in_path = operation.is_in_path(parameter);
     let schema = match parameter.kind {
         ValueKind::Text => json!({ "type": "string" }),
-        ValueKind::Number => json!({ "type": "integer", "minimum": 0 }),
+        ValueKind::Number => json!({ "type": "integer", "format": "int64", "minimum": 0 }),
         // Not a boolean, which a generated client would send as `true`.
         ValueKind::Flag => json!({ "type": "integer", "enum": [0, 1], "default": 0 }),
         ValueKind::OneOf(words) => json!({ "type": "string", "enum": words }),

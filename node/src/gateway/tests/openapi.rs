@@ -83,6 +83,17 @@ async fn the_description_has_typed_parameters_and_says_what_each_response_means(
 }
 
 #[tokio::test]
+async fn a_generated_client_has_64_bits_for_a_size() {
+    let gateway = Gateway::start(Config::default()).await;
+    let description = gateway.get("/v1/openapi.json").await.json();
+    assert_eq!(description["components"]["schemas"]["FileEntry"]["properties"]["size"]["format"], "int64");
+    assert!(!description.to_string().contains("uint64"));
+    let parameters = description["paths"]["/v1/files/{name}"]["patch"]["parameters"].as_array().unwrap();
+    let size = parameters.iter().find(|parameter| parameter["name"] == "size").unwrap();
+    assert_eq!(size["schema"]["format"], "int64");
+}
+
+#[tokio::test]
 async fn the_description_has_tags_plain_enums_and_the_headers_of_responses() {
     let gateway = Gateway::start(Config::default()).await;
     let description = gateway.get("/v1/openapi.json").await.json();
