@@ -181,3 +181,20 @@ test('a link that was revoked, has expired or is broken off says so kindly', asy
 	await page.getByText('This link is not complete').waitFor();
 	await close(page);
 });
+
+test('over plain http, a link is copied from a dialog above the viewer, and the button keeps the focus', async () => {
+	await node.put('viewed/sky.png', sky(120, 90, 1), 'image/png');
+	const page = await open(browser, `${node.url}/files/viewed`, { permissions: ['clipboard-read', 'clipboard-write'] });
+	await row(page, 'viewed/sky.png').getByRole('link').click();
+	await page.getByTestId('viewer').getByRole('button', { name: 'More actions' }).click();
+	await page.getByRole('menuitem', { name: 'Share…' }).click();
+	await page.getByRole('button', { name: 'Create link' }).click();
+	const link = await page.getByTestId('link').inputValue();
+	await page.evaluate(() => Object.defineProperty(navigator, 'clipboard', { value: undefined, configurable: true }));
+	await page.getByRole('button', { name: 'Copy the link' }).click();
+	await page.getByRole('button', { name: 'Copied' }).waitFor();
+	await page.evaluate(() => delete navigator.clipboard);
+	assert.equal(await page.evaluate(() => navigator.clipboard.readText()), link);
+	assert.equal(await page.locator(':focus').innerText(), 'Copied');
+	await close(page);
+});

@@ -10,13 +10,17 @@ export async function copyText(text: string): Promise<boolean> {
 	} catch {
 		// Tried the other way below.
 	}
+	const focused = document.activeElement;
 	const area = document.createElement('textarea');
 	area.value = text;
 	area.className = 'hidden';
-	(document.querySelector('dialog[open]') ?? document.body).append(area);
+	// Only the topmost dialog can hold a selection. Safari does not focus a clicked button, so the last dialog is the fallback.
+	const dialog = focused?.closest('dialog[open]') ?? [...document.querySelectorAll('dialog[open]')].at(-1);
+	(dialog ?? document.body).append(area);
 	area.select();
 	const done = document.execCommand('copy');
 	area.remove();
+	if (focused instanceof HTMLElement) focused.focus();
 	if (!done) toasts.show('The browser did not let this page use the clipboard.', 'bad');
 	return done;
 }
