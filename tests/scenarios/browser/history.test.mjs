@@ -64,6 +64,16 @@ test('the trash holds what any client has deleted; a family member restores from
 	await close(page);
 });
 
+test('the menu of a deleted file restores it', async () => {
+	await node.put('menu/letter.txt', 'dear', 'text/plain');
+	await remove('menu/letter.txt');
+	const page = await visit('/files/menu?trash');
+	await act(page, 'menu/letter.txt', 'Restore');
+	await page.getByText('letter.txt is back').waitFor();
+	assert.deepEqual(await contents('menu/'), { 'letter.txt': 'dear' });
+	await close(page);
+});
+
 test('a deleted folder of photos is one row of the trash, and its restore ends only by "Stop"', async () => {
 	const page = await visit('/files/album?trash');
 	await page.getByText('The trash is empty').waitFor();

@@ -53,6 +53,7 @@
 		const parent = folder(name);
 		return [
 			{ label: 'Open', icon: 'folder', may: !file, href: href(name) },
+			{ label: 'Restore', icon: 'restore', may: mayRestore(entry), run: () => onrestore(entry) },
 			{ label: 'Preview', icon: 'eye', may: !!file, run: () => (showing = entry) },
 			{ label: 'Download', icon: 'download', may: !!file, run: () => void download(name, file?.version) },
 			{ label: 'All versions', icon: 'history', may: !!file, href: fileHref(name) },
