@@ -20,12 +20,13 @@ const folder = mkdtempSync(join(tmpdir(), 'kepler-files-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Makes a link on what has this menu, and gives its address. */
-async function share(page, name, choose = async () => {}) {
+async function share(page, name, choose = async () => {}, ability = 'open it') {
 	await act(page, name, 'Share…');
 	const dialog = page.getByRole('dialog');
 	await choose(dialog);
 	await dialog.getByRole('button', { name: 'Create link' }).click();
 	const address = await dialog.getByTestId('link').inputValue();
+	await dialog.getByText(`can ${ability}`).waitFor();
 	await dialog.getByRole('button', { name: 'Close' }).last().click();
 	return address;
 }
@@ -121,7 +122,7 @@ test('friends drop files into a folder that they do not see, small ones and one 
 	await node.fetch('/v1/folders', { method: 'POST', body: JSON.stringify({ name: 'inbox/' }) });
 	await node.put('inbox/hello.txt', 'mine', 'text/plain');
 	await row(owner, 'inbox/').waitFor();
-	const address = await share(owner, 'inbox/', (dialog) => dialog.getByLabel('Only upload new files').check());
+	const address = await share(owner, 'inbox/', (dialog) => dialog.getByLabel('Only upload new files').check(), 'only upload files');
 	await close(owner);
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'Send files to inbox' }).waitFor();

@@ -45,6 +45,10 @@
 	const formerRights = $derived(toRows(former?.grants ?? [])[0]?.rights);
 	const firstChoice = $derived((offered.find(([one]) => rightsOf(one) === formerRights) ?? offered[0])?.[0] ?? 'read');
 	let choice = $derived(firstChoice);
+	const ability = $derived.by(() => {
+		if (choice === 'drop') return 'only upload files';
+		return choice === 'exchange' ? 'open it and add files' : 'open it';
+	});
 	let ends = $derived(former && !former.expires ? 0 : 7 * 86_400);
 	let password = $state('');
 	let copied = $state(false);
@@ -78,7 +82,7 @@
 	{#if made}
 		{@const { expires } = made}
 		<label class="field">
-			<span>Anyone with this link{password === '' ? '' : ' and the password'} can open it</span>
+			<span>Anyone with this link{password === '' ? '' : ' and the password'} can {ability}</span>
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
 		<p class="muted">
