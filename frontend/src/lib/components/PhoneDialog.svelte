@@ -70,7 +70,7 @@
 			{#if made}<p class="notice tone-warn" role="status"><Icon name="wait" />The code has expired. Create a new one.</p>{/if}
 			<label class="field"><span>Name of the device</span><input data-first class="input" bind:value={name} maxlength="100" required autocomplete="off" /></label>
 			{#if session.user}
-				<p class="muted">It is signed in as {session.user.name}, and may do all that you may.</p>
+				<p class="muted">It will be signed in as {session.user.name}, and may do all that you may.</p>
 			{:else}
 				{#if managesKeys(own)}<label class="choice"><input type="checkbox" bind:checked={manages} />It may also manage everything that I may</label>{/if}
 				<ul class="muted" aria-label="Permissions">{#each describe(grants) as line (line)}<li>{line}</li>{/each}</ul>

@@ -21,7 +21,7 @@
 		<Icon name="home" size={16} />
 		<span>
 			Works {reach === 'home' ? 'at home' : 'on this machine'} only.
-			{#if session.operates && reach === 'home'}<a href={OWNER_PAGES.https} target="_blank">Share outside</a>
+			{#if session.operates && reach === 'home'}<a href={OWNER_PAGES.https} target="_blank">Set up outside access</a>
 			{:else if session.operates}<GuideLink page="INSTALL" section="open-the-web-ui" text="Reach it from other devices" />{/if}
 		</span>
 	</p>
