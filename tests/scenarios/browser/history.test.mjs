@@ -37,7 +37,7 @@ test('the trash holds what any client has deleted; a family member restores from
 	let page = await visit('/files/home', token);
 	await link(page, 'Trash').click();
 	await button(row(page, 'home/list.txt'), 'list.txt').click();
-	await dialog(page).getByText('text of list.txt').waitFor();
+	await dialog(page).locator('[translate=no]', { hasText: 'text of list.txt' }).waitFor();
 	assert.equal(await button(page, 'Empty trash…').count(), 0);
 	await button(dialog(page), 'Restore').click();
 	await row(page, 'home/list.txt').waitFor({ state: 'detached' });
@@ -54,6 +54,7 @@ test('the trash holds what any client has deleted; a family member restores from
 	await row(page, 'home/secret.txt').getByText(/by Tablet/).waitFor();
 	await inspect(page, 'trash', { coveredBy: 'history' });
 	await act(page, 'home/secret.txt', 'Delete for ever…');
+	assert.equal(await dialog(page).getByRole('heading').locator('[translate=no]').innerText(), 'secret.txt');
 	await button(dialog(page), 'Delete for ever').click();
 	await row(page, 'home/secret.txt').waitFor({ state: 'detached' });
 	assert.deepEqual((await node.json('/v1/trash?prefix=home/')).files.map(({ name }) => name), ['home/junk.txt']);

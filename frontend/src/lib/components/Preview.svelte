@@ -130,7 +130,7 @@
 			<div class="paper" tabindex="0" aria-label="Text of the file" role="region"><Markdown source={text} /></div>
 		{:else}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-			<pre tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{text}</pre>
+			<pre translate="no" tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{text}</pre>
 		{/if}
 		{#if isGuess}<div class="note"><EncodingChooser {name} {encoding} /></div>{/if}
 		{#if !shown.whole}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}

@@ -67,7 +67,7 @@
 	{/if}
 {/snippet}
 
-<Dialog title="Restore {visible(request.path ?? 'all files')}" busy={submission.busy} {onclose}>
+<Dialog title="Restore {visible(request.path ?? 'all files')}" subject={visible(request.path ?? '')} busy={submission.busy} {onclose}>
 	{#if result}
 		{@const { total } = result}
 		{@const andSettings = total.settings > 0 ? ` and ${plural(total.settings, 'setting')}` : ''}

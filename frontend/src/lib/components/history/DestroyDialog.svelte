@@ -12,13 +12,15 @@
 
 	interface Props {
 		title: string;
+		/** The name in the title. */
+		subject?: string;
 		destroy: (onProgress: (progress: Progress) => void) => Promise<Outcome | void>;
 		onchange: () => void;
 		onclose: () => void;
 		children: Snippet;
 		details?: Snippet;
 	}
-	const { title, destroy, onchange, onclose, children, details }: Props = $props();
+	const { title, subject = '', destroy, onchange, onclose, children, details }: Props = $props();
 	const id = $props.id();
 
 	let progress = $state.raw<Progress | null>(null);
@@ -48,7 +50,7 @@
 	const focus = (element: HTMLElement) => element.focus();
 </script>
 
-<Dialog {title} busy={submission.busy} {onclose}>
+<Dialog {title} {subject} busy={submission.busy} {onclose}>
 	<form id="{id}-form" class="grid" {onsubmit}>
 		<p class="break">{@render children()} <strong>This cannot be undone.</strong></p>
 		{#if details}<Details>{@render details()}</Details>{/if}

@@ -46,7 +46,7 @@
 	}
 </script>
 
-<Dialog title="Keep history for {folderTitle(prefix)}" {onclose}>
+<Dialog title="Keep history for {folderTitle(prefix)}" subject={prefix && folderTitle(prefix)} {onclose}>
 	<form id="{id}-form" class="grid" onsubmit={submit}>
 		<label class="field">
 			<span>Days to keep deleted and replaced files</span>

@@ -71,7 +71,7 @@
 
 {#if deleting}
 	{@const snapshot = deleting}
-	<DestroyDialog title="Delete the snapshot {visible(snapshot.name)}?" destroy={() => api.history.deleteSnapshot(snapshot)} onchange={() => void remote.load()} onclose={() => (deleting = null)}>
+	<DestroyDialog title="Delete the snapshot {visible(snapshot.name)}?" subject={visible(snapshot.name)} destroy={() => api.history.deleteSnapshot(snapshot)} onchange={() => void remote.load()} onclose={() => (deleting = null)}>
 		Earlier versions that only this snapshot holds will be lost. Current files are not affected.
 	</DestroyDialog>
 {/if}

@@ -135,6 +135,7 @@
 	{@const { name, file } = purging}
 	<DestroyDialog
 		title={file ? `Delete ${shortName(name)} for ever?` : `Empty the trash${name ? ` of ${shortName(name)}` : ''}?`}
+		subject={shortName(name)}
 		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(name), scope: 'trash' }, onProgress)}
 		onchange={reload}
 		onclose={() => (purging = null)}
