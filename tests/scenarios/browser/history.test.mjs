@@ -70,7 +70,7 @@ test('the menu of a deleted file restores it', async () => {
 	await remove('menu/letter.txt');
 	const page = await visit('/files/menu?trash');
 	await act(page, 'menu/letter.txt', 'Restore');
-	await page.getByText('letter.txt is back').waitFor();
+	assert.equal(await page.getByText('letter.txt is back').locator('[translate=no]').innerText(), 'letter.txt');
 	assert.deepEqual(await contents('menu/'), { 'letter.txt': 'dear' });
 	await close(page);
 });

@@ -46,7 +46,7 @@
 			const to = beside(name, attempt);
 			await api.copy({ from: name, version: other.version }, to, settings.durability);
 			await api.remove(name, { version: other.version });
-			toasts.show(`The other version is now ${visible(to)}`, 'good');
+			toasts.show(`The other version is now ${visible(to)}`, 'good', undefined, visible(to));
 			if ((stat?.versions.length ?? 0) <= 2) onresolved();
 			else stat = await api.stat(name);
 		});

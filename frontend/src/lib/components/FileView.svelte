@@ -88,7 +88,7 @@
 			const item = { ...head, name, etag: `"${head.version}"` };
 			await api.remove(name, { etag: item.etag });
 			await goto(folderHref(folder(name)));
-			toasts.show(`Deleted ${visible(base(name))}`, 'plain', { label: 'Undo', run: () => void undo([item]) });
+			toasts.show(`Deleted ${visible(base(name))}`, 'plain', { label: 'Undo', run: () => void undo([item]) }, visible(base(name)));
 		} catch (e) {
 			toasts.fail('Delete', e);
 		}

@@ -49,7 +49,7 @@
 	const saveCopy = (): Promise<void> =>
 		attempt(async () => {
 			const name = await drafts.keepBoth(draft);
-			toasts.show(`Saved your version as ${shortName(name)}`, 'good');
+			toasts.show(`Saved your version as ${shortName(name)}`, 'good', undefined, shortName(name));
 			await goto(fileHref(name));
 		});
 

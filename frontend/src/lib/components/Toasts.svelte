@@ -1,6 +1,7 @@
 <script lang="ts">
 	import { toasts } from '$lib/state/toasts.svelte';
 	import Icon from './Icon.svelte';
+	import Sentence from './Sentence.svelte';
 </script>
 
 <div class="toasts" role="status" aria-live="polite">
@@ -11,7 +12,7 @@
 			{:else if toast.tone === 'bad'}<span class="bad"><Icon name="warn" /></span>{/if}
 			<!-- That it began and how it ended is read out, and not every step between. -->
 			<div class="text" aria-live={toast.tone === 'busy' ? 'off' : undefined}>
-				<p class="break number">{toast.text}</p>
+				<p class="break number"><Sentence text={toast.text} names={[toast.subject ?? '']} /></p>
 				{#if toast.share !== undefined}<progress max="1" value={toast.share} aria-label={toast.text}></progress>{/if}
 			</div>
 			{#if toast.action}

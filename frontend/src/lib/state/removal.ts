@@ -50,5 +50,5 @@ export async function remove(files: FileEntry[], below: Below | null, changed: (
 	await changed();
 	if (gone.length === 0 && (deleted === 0 || failed.length > 0)) return;
 	const back = { label: 'Undo', run: () => void undo(gone, changed) };
-	toasts.show(`Deleted ${one && folders.length === 0 ? one : plural(deleted, 'file')}`, 'plain', gone.length > 0 ? back : undefined);
+	toasts.show(`Deleted ${one && folders.length === 0 ? one : plural(deleted, 'file')}`, 'plain', gone.length > 0 ? back : undefined, one ?? '');
 }

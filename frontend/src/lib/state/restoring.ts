@@ -43,7 +43,7 @@ export async function restoreVersion(name: string, version: string, ifAbsent: bo
 export async function restoreFile({ name, version }: PastFile, success: string, ifAbsent = false): Promise<void> {
 	try {
 		await toasts.during(`Restoring ${shortName(name)}…`, () => restoreVersion(name, version, ifAbsent));
-		toasts.show(success, 'good');
+		toasts.show(success, 'good', undefined, shortName(name));
 	} catch (error) {
 		toasts.fail(`Restore ${shortName(name)}`, error);
 	}

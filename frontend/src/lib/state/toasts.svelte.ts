@@ -10,6 +10,8 @@ export interface Toast {
 	/** `busy`: it is being done, and the message stays until that has ended. */
 	tone: 'plain' | 'good' | 'bad' | 'busy';
 	text: string;
+	/** The name in the text, which a browser must not translate. */
+	subject?: string;
 	/** How far what is being done has come, of one. */
 	share?: number;
 	action?: { label: string; run: () => void };
@@ -34,8 +36,8 @@ class Toasts {
 	items = $state.raw<Toast[]>([]);
 	#next = 1;
 
-	show(text: string, tone: Toast['tone'] = 'plain', action?: Toast['action']): void {
-		const toast: Toast = { id: this.#next++, tone, text, ...(action ? { action } : {}) };
+	show(text: string, tone: Toast['tone'] = 'plain', action?: Toast['action'], subject = ''): void {
+		const toast: Toast = { id: this.#next++, tone, text, subject, ...(action ? { action } : {}) };
 		const passing = this.items.filter((other) => other.tone !== 'busy' && !other.isRetry);
 		const left = new Set(passing.slice(0, Math.max(0, passing.length + 1 - MOST)));
 		this.items = [...this.items.filter((other) => !left.has(other)), toast];

@@ -32,7 +32,7 @@ export async function undo(files: Deleted[], changed?: () => Promise<void>): Pro
 	await toasts.during(`Restoring ${what}…`, restoreAll, commonFolder(files.map(({ name }) => name)));
 	toasts.failAll('Restore', failed);
 	const back = number - failed.filter(({ name }) => !isFolder(name)).length;
-	if (failed.length < files.length) toasts.show(one || back === 1 ? `${one ?? '1 file'} is back` : `${plural(back, 'file')} are back`, 'good');
+	if (failed.length < files.length) toasts.show(one || back === 1 ? `${one ?? '1 file'} is back` : `${plural(back, 'file')} are back`, 'good', undefined, one ?? '');
 	const retryable = new Set(failed.filter(({ error }) => isTemporary(error)).map(({ name }) => name));
 	const rest = files.filter(({ name }) => retryable.has(name));
 	if (rest.length > 0) toasts.offerRetry(`${plural(rest.length, 'entry', 'entries')} could not be restored yet`, () => void undo(rest, changed));
