@@ -57,7 +57,7 @@ test('the overview shows an unknown remedy as text, and claims nothing once the 
 	report.summary.remedies = [{ action: 'of-a-later-release', text: '<b>Dust the machine.</b>', command: 'kepler dust' }];
 	const page = await open(browser, node.url);
 	await page.route('**/v1/summary', (route) => route.fulfill({ json: report }));
-	await page.getByText('<b>Dust the machine.</b> kepler dust').waitFor();
+	await page.getByRole('listitem').filter({ hasText: '<b>Dust the machine.</b>' }).getByText('kepler dust').waitFor();
 	await page.route('**/v1/summary', (route) => route.fulfill({ status: 503 }));
 	await page.getByText('The state of your files is not known').waitFor();
 	assert.equal(await page.getByTestId('headline').count(), 0);
