@@ -2,6 +2,7 @@
 
 mod coded_cluster;
 mod conflicts;
+mod races;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,9 @@ use reqwest::StatusCode;
 
 /// The last program without a level, which is what a cluster is upgraded from.
 const PREVIOUS: &str = "0dc0999";
+
+/// 0.5.0
+const LATEST_RELEASE: &str = "bbb02205";
 
 /// The files in each recorded data directory, with their sizes. tests/vectors/README.md says what else is in it.
 const RECORDED: [(&str, usize); 5] = [
@@ -136,7 +140,7 @@ async fn a_cluster_of_0_2_0_is_upgraded_under_load() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the latest release"]
 async fn a_cluster_of_the_latest_release_is_upgraded_under_load() -> Result<()> {
-    upgrade_under_load(program_of("b94c1461", "KEPLER_LATEST_RELEASE")?).await
+    upgrade_under_load(program_of(LATEST_RELEASE, "KEPLER_LATEST_RELEASE")?).await
 }
 
 async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
