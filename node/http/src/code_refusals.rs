@@ -3,7 +3,7 @@
 use kepler_api as api;
 use kepler_records::second_factor::CodeRefusal;
 use kepler_service::SecondFactorError;
-use warp::http::{StatusCode, header};
+use warp::http::StatusCode;
 
 use crate::error::Failure;
 
@@ -16,9 +16,7 @@ pub(crate) fn failure(error: &SecondFactorError, refuse: fn(&str) -> Failure) ->
         SecondFactorError::Refused(CodeRefusal::Used) => refuse(&detail).of_kind("code-used"),
         SecondFactorError::Refused(CodeRefusal::ClockOff(_)) => refuse(&detail).of_kind("clock-off"),
         SecondFactorError::Refused(CodeRefusal::Wait(wait)) => {
-            let seconds = wait.as_millis().div_ceil(1000).to_string();
-            Failure::new(StatusCode::TOO_MANY_REQUESTS, "too-many-codes", detail)
-                .with_header(header::RETRY_AFTER, &seconds)
+            Failure::new(StatusCode::TOO_MANY_REQUESTS, "too-many-codes", detail).with_wait(*wait)
         }
         SecondFactorError::RecoveryNeedsMajority => {
             Failure::new(StatusCode::SERVICE_UNAVAILABLE, "recovery-needs-majority", detail)

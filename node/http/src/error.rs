@@ -3,6 +3,8 @@
 //! Each error type of the services has one match here that picks the status. There is no catch-all arm, so a new error
 //! cannot be forgotten. The cause of a 500 is logged and not sent.
 
+use std::time::Duration;
+
 use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::endpoint::InvalidTarget;
@@ -91,6 +93,11 @@ impl Failure {
         self.with_header(header::ETAG, &format!("\"{version}\""))
     }
 
+    /// Tells the client to wait this long, rounded up to seconds.
+    pub(crate) fn with_wait(self, wait: Duration) -> Self {
+        self.with_header(header::RETRY_AFTER, &whole_seconds(wait).to_string())
+    }
+
     fn retry_after(self, seconds: u32) -> Self {
         self.with_header(header::RETRY_AFTER, &seconds.to_string())
     }
@@ -161,6 +168,11 @@ impl Failure {
     /// 429: a limit on concurrent requests is reached.
     pub fn too_many(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "too-many-requests", detail).retry_after(RETRY_SOON)
+    }
+
+    /// 429 for an attempt that is allowed again after `wait`.
+    pub(crate) fn throttled(why: &str, wait: Duration) -> Self {
+        Self::too_many(format!("{why}: try again in {} s", whole_seconds(wait))).with_wait(wait)
     }
 
     /// 503: it may be done later, or elsewhere.
@@ -254,6 +266,10 @@ impl Failure {
 }
 
 /// Put, delete, copy, move.
+const fn whole_seconds(wait: Duration) -> u128 {
+    wait.as_millis().div_ceil(1000)
+}
+
 impl From<InvalidTarget> for Failure {
     fn from(error: InvalidTarget) -> Self {
         match error {

@@ -6,7 +6,7 @@ use kepler_api::endpoint::{
     RemoveOidcConnection, SetOidc, SetOidcConnection,
 };
 use kepler_service::{OidcError, VisitRefusal};
-use warp::http::{StatusCode, header};
+use warp::http::StatusCode;
 
 use crate::Call;
 use crate::error::Failure;
@@ -105,11 +105,7 @@ impl From<OidcError> for Failure {
             OidcError::Provider(_) | OidcError::Limit(VisitRefusal::Busy) => {
                 Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", detail)
             }
-            OidcError::Limit(VisitRefusal::TooManyAttempts(wait)) => {
-                let seconds = wait.as_millis().div_ceil(1000).to_string();
-                Self::too_many(format!("{detail}: try again in {seconds} s"))
-                    .with_header(header::RETRY_AFTER, &seconds)
-            }
+            OidcError::Limit(VisitRefusal::TooManyAttempts(wait)) => Self::throttled(&detail, wait),
             OidcError::Password(error) => refuse_password(error),
             OidcError::Read(error) => error.into(),
             OidcError::Write(error) => error.into(),

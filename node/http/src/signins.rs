@@ -3,7 +3,6 @@
 use kepler_api as api;
 use kepler_api::endpoint::{CancelSignIn, CreateSetupCode, CreateSignIn, GetSetup, RedeemSignIn, UnlockLink};
 use kepler_service::{FirstRun, PasswordError, SignInError};
-use warp::http::header;
 
 use crate::access::{key, unauthorized};
 use crate::error::Failure;
@@ -69,11 +68,7 @@ impl From<PasswordError> for Failure {
             PasswordError::Wrong | PasswordError::WrongUserOrPassword => {
                 unauthorized(&error.to_string()).of_kind("wrong-password")
             }
-            PasswordError::TooManyAttempts(wait) => {
-                let seconds = wait.as_millis().div_ceil(1000).to_string();
-                Self::too_many(format!("{error}: try again in {seconds} s"))
-                    .with_header(header::RETRY_AFTER, &seconds)
-            }
+            PasswordError::TooManyAttempts(wait) => Self::throttled(&error.to_string(), wait),
             PasswordError::Length => Self::bad_parameter(error.to_string()).because("password-length"),
             PasswordError::Busy => Self::too_many(error.to_string()),
             PasswordError::SecondFactor(error) => code_refusals::failure(&error, unauthorized),
