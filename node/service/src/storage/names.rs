@@ -289,6 +289,11 @@ impl Names {
         Ok(self.sync().await?)
     }
 
+    /// The same for a scan that must miss no record. It fails without a majority.
+    pub async fn catch_up_with_majority(&self) -> Result<(), WriteError> {
+        if self.catch_up().await? == Consistency::Majority { Ok(()) } else { Err(self.no_quorum().into()) }
+    }
+
     /// Fails on a new member, whose catalog would list too little. A member that has caught up once lists what it knows.
     pub fn check_caught_up(&self) -> Result<(), ReadError> {
         let roster_status = self.roster_status.borrow();

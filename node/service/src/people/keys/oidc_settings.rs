@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kepler_api as api;
-use kepler_catalog::command::Consistency;
 use kepler_offsite::oidc::{DiscoveredProvider, IssuerUrl, ProviderFailure};
 use kepler_records::oidc::{Connection, ConnectionRecord, Provider, ProviderRecord};
 use kepler_types::access::{KeyId, User};
@@ -120,7 +119,7 @@ impl OidcSettings {
 
     /// The users whom this subject signs in. There are several only if they have connected it at the same moment.
     pub(super) async fn users_of(&self, provider: &Provider, subject: &str) -> Result<Vec<User>, WriteError> {
-        self.catch_up().await?;
+        self.names.catch_up_with_majority().await?;
         let has_subject =
             |record: &ConnectionRecord| record.0.as_ref().is_some_and(|own| own.subject == subject);
         let mut candidates = self.records.scan::<ConnectionRecord>().await?.records;
@@ -154,16 +153,11 @@ impl OidcSettings {
 
     /// Ends every connection. Raising the users' epochs would miss one that a thief has written for a later epoch.
     pub(crate) async fn disconnect_everyone(&self) -> Result<(), WriteError> {
-        self.catch_up().await?;
+        self.names.catch_up_with_majority().await?;
         for stored in self.records.scan::<ConnectionRecord>().await?.records {
             self.disconnect(stored.key).await?;
         }
         Ok(())
-    }
-
-    async fn catch_up(&self) -> Result<(), WriteError> {
-        let has_majority = self.names.catch_up().await? == Consistency::Majority;
-        if has_majority { Ok(()) } else { Err(self.names.no_quorum().into()) }
     }
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
-use kepler_catalog::command::Consistency;
 use kepler_records::second_factor::{
     CodeAttempt, CodeEvidence, CodeRefusal, FactorRemoval, RECOVERY_CODES, RecoveryHash, SecondFactor,
     SecondFactorRecord, Seed, password_mark, recovery_code, spend_code,
@@ -141,9 +140,7 @@ impl SecondFactors {
 
     /// Removes every second factor, and notes which users had one. It can be repeated, and decrypts nothing.
     pub(crate) async fn remove_all_second_factors(&self) -> Result<(), WriteError> {
-        if self.names.catch_up().await? != Consistency::Majority {
-            return Err(self.names.no_quorum().into());
-        }
+        self.names.catch_up_with_majority().await?;
         for stored in self.records.scan::<SecondFactorRecord>().await?.records {
             if stored.value.0.is_some() {
                 self.records.put(&stored.key, &FactorRemoval, Durability::Quorum).await?;
