@@ -137,6 +137,7 @@ async fn each_wrong_token_is_refused_with_its_cause() {
         (claims(json!({ "sub": "" })), "no valid subject"),
         (claims(json!({ "sub": "a".repeat(256) })), "no valid subject"),
         (signer(Signer::OtherKey), "a signature that none of its keys has made"),
+        (Faults { other_keys: 16, ..Faults::default() }, "a signature that none of its keys has made"),
         (signer(Signer::Hmac), "unsupported signature"),
         (signer(Signer::Nobody), "unsupported signature"),
         (answer("/token", json!({ "id_token": "a.b.c.d.e" }).to_string()), "is encrypted"),
@@ -153,6 +154,7 @@ async fn each_wrong_token_is_refused_with_its_cause() {
     let only_post = json!({ "token_endpoint_auth_methods_supported": ["client_secret_post"] });
     for accepted in [
         claims(json!({ "aud": ["other", CLIENT_ID], "azp": CLIENT_ID })),
+        Faults { other_keys: 15, ..Faults::default() },
         Faults { document: only_post, ..Faults::default() },
     ] {
         home.provider.state().faults = accepted;

@@ -47,6 +47,8 @@ pub struct Faults {
     /// The same for the discovery document.
     pub document: Value,
     pub signer: Signer,
+    /// How many other keys are published first, under the same id.
+    pub other_keys: usize,
     /// A path, and the status and body that it answers.
     pub answer: Option<(&'static str, u16, String)>,
     /// Each request waits for a permit.
@@ -162,12 +164,14 @@ impl State {
     }
 
     fn keys(&self) -> Value {
-        let (x, y) = self.key.public_key().as_ref()[1..].split_at(32);
-        json!({ "keys": [
-            { "kty": "a later kind" },
-            { "kty": "oct", "k": encode(HMAC_KEY) },
-            { "kty": "EC", "crv": "P-256", "kid": "one", "x": encode(x), "y": encode(y) },
-        ] })
+        let public = |key: &EcdsaKeyPair| {
+            let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+            json!({ "kty": "EC", "crv": "P-256", "kid": "one", "x": encode(x), "y": encode(y) })
+        };
+        let mut keys = vec![json!({ "kty": "a later kind" }), json!({ "kty": "oct", "k": encode(HMAC_KEY) })];
+        keys.extend((0..self.faults.other_keys).map(|_| public(&new_key())));
+        keys.push(public(&self.key));
+        json!({ "keys": keys })
     }
 
     fn token(&mut self, credentials: Option<&str>, form: &Fields) -> (u16, Value) {
