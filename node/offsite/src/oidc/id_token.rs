@@ -52,7 +52,7 @@ impl SigningKeys {
             let jwk: Jwk = serde_json::from_value(key).ok()?;
             let key = DecodingKey::from_jwk(&jwk).ok()?;
             let is_for_encryption = jwk.common.public_key_use == Some(PublicKeyUse::Encryption);
-            // Whoever reads a published HMAC key can sign with it.
+            // An HMAC key also signs, so a published one would let a stranger forge tokens.
             (!is_for_encryption && key.family() != AlgorithmFamily::Hmac).then_some((jwk.common.key_id, key))
         };
         let keys: Vec<_> = document.keys.into_iter().filter_map(read).collect();
