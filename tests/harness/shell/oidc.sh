@@ -1,11 +1,14 @@
 # shellcheck shell=bash
-# What the tests of the OpenID Connect provider share. It starts provider.py, and curl plays the browser.
+# What the tests of the OpenID Connect provider share. provider.py is the provider, and curl plays the browser.
 . "$(dirname "${BASH_SOURCE[0]}")/second-factor.sh"
 demand python3 openssl
 issuer=http://127.0.0.1:8246
 export PUBLIC_URL=https://$name
-python3 "$root/tests/harness/servers/provider.py" &
-eventually curl --silent $issuer
+
+start_provider() {
+  python3 "$root/tests/harness/servers/provider.py" &
+  eventually curl --silent $issuer
+}
 
 set_provider() { echo client-secret | kepler oidc set $issuer --client-id kepler; }
 

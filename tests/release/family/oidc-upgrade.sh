@@ -11,6 +11,7 @@ if [ -z "${KEPLER_BEFORE_OIDC:-}" ]; then
   export KEPLER_BEFORE_OIDC=$previous/target/debug/kepler-node
 fi
 . "$(dirname "$0")/../../harness/shell/oidc.sh"
+start_provider
 mkdir old
 ln -s "$KEPLER_BEFORE_OIDC" old/kepler-node
 # old COMMAND...: the nodes that it starts are of that release.

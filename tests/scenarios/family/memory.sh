@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A node's memory stays flat while every route is repeated, signed in and not. memory.py has the requests.
 . "$(dirname "$0")/../../harness/shell/oidc.sh"
+start_provider
 start_server
 # Automatic https is refused on a loopback address. The test's network has no other interface.
 HTTP_BIND_ADDR=0.0.0.0 cluster 1

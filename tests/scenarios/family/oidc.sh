@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Signing in through a provider works across nodes and after a restore. The gateway's own tests have the refusals.
 . "$(dirname "$0")/../../harness/shell/oidc.sh"
+start_provider
 cluster 3
 kepler oidc status | grep -F "https://$name/account"
 set_provider | grep 'Nobody has connected it'
