@@ -37,16 +37,24 @@ configure_recorded() {
   if [ -e node.env ]; then
     cat node.env >>"n$1.env"
     KEPLER_TOKEN=$(sed -n 's/^API_TOKEN=//p' node.env)
+    [ ! -e new.token ] || KEPLER_TOKEN=$(<new.token)
+    # shellcheck disable=SC2034 # nodes.sh uses it.
+    api_token=$KEPLER_TOKEN
     export KEPLER_TOKEN
   fi
 }
 
-# still_says FILE ARGUMENT...: kepler's JSON has every value that the release printed into the file. It may have more.
+# still_has RECORDED NOW: the second JSON file has every value of the first. It may have more.
+still_has() {
+  jq --exit-status --slurpfile now "$2" \
+    'all(tostream | select(length == 2); . as [$path, $value] | $now[0] | getpath($path) == $value)' "$1" >/dev/null ||
+    fail "$1 has $(cat "$1"), but the answer is now $(cat "$2")"
+}
+
+# still_says FILE ARGUMENT...: the same for kepler's JSON, which the release printed into the file.
 still_says() {
   kepler "${@:2}" --json >now.json
-  jq --exit-status --slurpfile now now.json \
-    'all(tostream | select(length == 2); . as [$path, $value] | $now[0] | getpath($path) == $value)' "$1" >/dev/null ||
-    fail "kepler ${*:2} said $(cat "$1"), and now says $(cat now.json)"
+  still_has "$1" now.json
 }
 
 # log_in_anna [CODE]

@@ -179,6 +179,7 @@ record_unequal() {
     kepler put --recursive --durability all files files
     eventually has_mirrored_pack
     eventually has_complete_copy
+    eventually test -e node-a.disk/database-stamp
     curl -fsS "$KEPLER_URL/v1/cluster" | jq '.roster | {members, copies, voters, redundancy}' >roster.json
     curl -fsS "$KEPLER_URL/v1/ring" | jq -r '.tokens[].node' | sort | uniq -c >tokens.txt
     for node in c b a; do stop "$node"; done
@@ -254,8 +255,8 @@ bucket_setting() {
     BODY_FILE=bucket-settings/$1 s3 GET "site?$1="
 }
 
-# post PATH TOKEN sends standard input to /v1/PATH.
-post() { curl -fsS --oauth2-bearer "$2" --json @- "$KEPLER_URL/v1/$1"; }
+# post PATH TOKEN [CURL_OPTION...] sends standard input to /v1/PATH.
+post() { curl -fsS --oauth2-bearer "$2" --json @- "$KEPLER_URL/v1/$1" "${@:3}"; }
 
 # enrol USER turns their second factor on, and uses the first recovery code.
 enrol() {
@@ -268,14 +269,50 @@ enrol() {
     printf '%s\n' "password of $1" "$(head -n 1 "$1.recovery")" | on_device "$1" login "$KEPLER_URL" --user "$1"
 }
 
-# Resets the keys, which ends a key, pauses a backup, and has to keep the password of a mail account.
-reset_keys() {
+# Locks a second node out. That replaces the secrets of node.env, ends a key, pauses a backup, and has to keep the password
+# of a mail account.
+lock_out() {
+    local secrets
+    mapfile -t secrets < <(head -n 2 node.env)
+    start b "${secrets[@]}"
+    eventually kepler put --force --durability all password password
+    kepler rm password
     kepler key create --name stolen --read / --json | jq -r '.id + "." + .secret' >stolen.key
     kepler alert add --email anna@home.test --server 127.0.0.1 --password-file <(echo mail-password) --after 2h
     cp -r "$vectors/empty-repository" usb/paused
     kepler backup add paused "node-a:$PWD/usb/paused" --password-file password >/dev/null
     kepler backup run paused --wait
-    kepler key reset --yes
+    DATA_DIR=node-a HTTP_PORT=9701 API_TOKEN=$KEPLER_TOKEN env -u KEPLER_TOKEN -u KEPLER_URL kepler cluster lock-out node-b --lost --yes
+    stop b
+    jq -r .token home/.config/kepler/login.json >new.token
+    KEPLER_TOKEN=$(<new.token)
+}
+
+# connect USER connects them to provider.py, as the subject that has their name in capitals.
+connect() {
+    local token departure
+    token=$(jq -r .token "devices/$1/.config/kepler/login.json")
+    python3 "$vectors/../harness/servers/provider.py" &
+    eventually curl -s http://127.0.0.1:8246/
+    kepler oidc set http://127.0.0.1:8246 --client-id kepler <<<client-secret
+    departure=$(jq -n --arg password "password of $1" '{$password}' | post oidc/connect "$token")
+    curl -fsS "$(jq -r .authorization_url <<<"$departure")&subject=${1^^}" |
+        jq --argjson departure "$departure" '. + {ticket: $departure.ticket}' | post oidc/connection "$token" -X PUT
+}
+
+has_mass_deletion() {
+    curl -fsS --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/v1/mass-deletions" | tee mass-deletions.json |
+        jq -e '.deletions[0].folders[0].files == 200'
+}
+
+# One key deletes enough files to be listed, and another is muted.
+delete_many() {
+    mkdir many
+    for number in {1..200}; do echo "$number" >"many/$number"; done
+    kepler sync --quiet many kepler:many
+    kepler --token "$(kepler key create --name cleaner --read many/ --write many/ --json | jq -r '.id + "." + .secret')" rm -r many
+    eventually has_mass_deletion
+    kepler alert mute "$(cut -d . -f 1 television.key)"
 }
 
 record_family() {
@@ -283,7 +320,7 @@ record_family() {
     # A node that is bound to loopback has no local name.
     start_with_secrets HTTP_BIND_ADDR=0.0.0.0 BACKUP_DIRS="$PWD/usb" MDNS=on BIND_ADDR=0.0.0.0 ADVERTISE_ADDR=127.0.0.1
     echo 'correct horse' >password
-    reset_keys
+    lock_out
     add_user anna --admin
     enrol anna
     add_user ben --quota 1MB --write Family --read Films --no-links
@@ -318,12 +355,15 @@ record_family() {
     bucket_setting policy '{"Version": "2012-10-17", "Statement": [{"Sid": "Recorded", "Effect": "Allow", "Principal": "*",
         "Action": "s3:GetObject", "Resource": "arn:aws:s3:::site/*"}]}'
 
-    put anna/draft 100
-    kepler share anna/draft --for 7d >ended.url
-    curl -fsS --oauth2-bearer "$KEPLER_TOKEN" -o /dev/null -w '%header{last-modified}' "$KEPLER_URL/dav/anna/draft" >uploaded-at
+    delete_many
+
+    put anna/drafts/letter 100
+    kepler share anna/drafts/letter --for 7d >ended.url
+    curl -fsS --oauth2-bearer "$KEPLER_TOKEN" -o /dev/null -w '%header{last-modified}' "$KEPLER_URL/dav/anna/drafts/letter" >uploaded-at
     # That date has whole seconds, and must differ from the time of the move.
     sleep 1
-    kepler mv anna/draft anna/final
+    # After a move within a folder, the link would first wait for the rest of an editor's save.
+    kepler mv anna/drafts/letter anna/final
     # The sweep that revokes the link runs after a start.
     stop a
     mapfile -t settings <node.env
@@ -331,6 +371,7 @@ record_family() {
     eventually grep 'ending a link' a.log
 
     enable_https
+    connect ben
     python3 "$vectors/../harness/servers/updater.py" 127.0.0.1 &
     eventually curl -s http://127.0.0.1:8245/
     kepler https follow - --nodes node-a <<<'http://anna:dns-password@127.0.0.1:8245/{node}'
@@ -351,8 +392,8 @@ record_family() {
     stop a
     date +%s >recorded-at
     pack node-a node.env recorded-at devices television.key {selection,ended}.url root.pem usb password files bucket-settings \
-        {welcome,users,access,alerts,backups,earlier-run,ended-links}.json \
-        anna.{seed,recovery} {stolen,home-only}.key pebble.{pem,key} uploaded-at
+        {welcome,users,access,alerts,backups,earlier-run,ended-links,mass-deletions}.json \
+        anna.{seed,recovery} {stolen,home-only}.key pebble.{pem,key} uploaded-at new.token
 }
 
 # Syncs ben's home with `tablet`. Its rules follow a renamed folder, and it is left with a question.

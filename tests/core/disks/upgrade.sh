@@ -2,7 +2,8 @@
 # Three unequal nodes of a release keep their number of copies, their ring, their sealed packs and their database copy.
 . "$(dirname "$0")/../../harness/shell/nodes.sh"
 . "$root/tests/vectors/lib.sh"
-tar --extract --gzip --file "$root/tests/vectors/unequal-1.tar.gz"
+tar --extract --gzip --file "$root/tests/vectors/${ARCHIVE:-unequal-1}.tar.gz"
+[ ! -e node-a.disk/database-stamp ] || cp node-a.disk/database-stamp recorded-stamp
 configure_recorded 1 node-a
 configure_recorded 2 node-b
 configure_recorded 3 node-c
@@ -28,3 +29,10 @@ api cluster | jq '.roster | {members, copies, voters, redundancy}' | diff roster
 has_recorded_ring() { api ring | jq --raw-output '.tokens[].node' | sort | uniq -c | diff tokens.txt -; }
 eventually has_recorded_ring
 ok 'the roster keeps its copies and tokens, and the cluster takes writes'
+
+# Releases before 0.6.0 write no stamp. A node never replaces one that it cannot read.
+if [ -e recorded-stamp ]; then
+  has_new_stamp() { ! cmp --silent recorded-stamp node-a.disk/database-stamp; }
+  eventually has_new_stamp
+  ok 'the node reads its stamp, and renews it'
+fi

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # The data directory of an earlier release keeps its users, certificate, alert and backup.
-. "$(dirname "$0")/../../harness/shell/family.sh"
+. "$(dirname "$0")/../../harness/shell/oidc.sh"
 . "$root/tests/vectors/lib.sh"
 start_server
 start_updater 127.0.0.1
 open_archive "${ARCHIVE:-family-1}"
 configure_recorded 1 node-a
+configure 1 PUBLIC_URL=
 # The mail server uses this certificate.
 [ ! -e pebble.pem ] || configure 1 "SSL_CERT_FILE=$PWD/pebble.pem"
 start 1
@@ -65,6 +66,21 @@ if [ -e anna.seed ]; then
     --smtp-tls-cert pebble.pem --smtp-tls-key pebble.key --smtp-auth-file accounts >mailpit.log 2>&1 &
   eventually curl --silent --request NOOP smtp://127.0.0.1:587
   eventually curl --fail --silent http://127.0.0.1:8025/readyz
+fi
+
+# Releases before 0.6.0 have none of these.
+if [ -e new.token ]; then
+  by "$(sed -n 's/^API_TOKEN=//p' node.env)" refuses '"status":401' api GET me
+  ok 'the token of the lock-out replaces the one in the settings'
+
+  start_provider
+  signs_in ben
+  refuses not-connected signs_in anna
+  ok 'the provider signs in the user who has connected it'
+
+  api GET mass-deletions >now.json
+  still_has mass-deletions.json now.json
+  ok 'the mass deletion is still listed'
 fi
 
 refuses 'the name or the password is wrong' on_device new login "$KEPLER_URL" --user ben <<<'password of anna'

@@ -28,6 +28,12 @@ if [ -e anna.seed ]; then
   ok 'the second factor comes back, and a key that was reset does not'
 fi
 
+# Releases before 0.6.0 have no provider.
+if [ -e new.token ]; then
+  kepler oidc status | grep 'Connected: ben'
+  ok 'the provider and its connection come back'
+fi
+
 kepler backup restore "n1:$RESTIC_REPOSITORY" --password-file password --snapshot "$(jq --raw-output .last.id earlier-run.json)"
 [ "$(on_device new cat Family/deleted)" = Family/deleted ]
 ok 'an earlier run has the file that was deleted after it'
