@@ -3,6 +3,8 @@
 //! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
 //! bytes, which the node checks. Where an older node withholds a manifest, the file is read in unverified windows, with a
 //! warning, and none is kept on disk.
+//!
+//! Verifying the CID of a random read would fetch a whole chunk for it.
 
 use std::collections::VecDeque;
 use std::ops::Range;

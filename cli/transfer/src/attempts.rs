@@ -5,6 +5,7 @@
 //!
 //! An attempt is recognized by its bytes. Where equal bytes prove nothing, as for an append or an empty lock file, the write is
 //! *marked*: each attempt has a random id among its attributes.
+//! Marking every write would make equal files differ in their attributes.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};

@@ -3,6 +3,8 @@
 //! A node that dies during a write can return with it days later. Beside the file, the stray is a false conflict. After a
 //! delete or a rename, it brings the file back. The rule: the client that made the write remembers it, and deletes the
 //! version that it recognizes as that write. A mount compares [`Attempt`]s, and a sync, which reads history, [`Sign`]s.
+//!
+//! A node could not tell a stray from the last copy of an acknowledged write.
 
 use std::collections::VecDeque;
 use std::time::SystemTime;

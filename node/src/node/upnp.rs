@@ -1,4 +1,6 @@
 //! Port forwarding by UPnP, with `UPNP=on`: the gossip and transfer ports, never those for clients.
+//!
+//! It uses `igd-next` directly, because libp2p's behaviour lacks UDP, PPP and permanent leases.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! Nothing is deleted unless every kept snapshot has all its blobs in the index. One prune only *retires* a pack: it takes the
 //! pack out of the index, and records the time. A prune that comes at least a day later deletes it.
+//!
+//! It finds an unfinished run's chunks by reading the store, so it needs no clock for them.
 
 use std::collections::BTreeSet;
 

@@ -34,6 +34,7 @@ pub struct Limits {
     /// A pack or an index file is written once it has this many blobs.
     pub blobs: usize,
     /// An index file is written once it has this many packs. A resumed run reads the headers of at most those.
+    /// Writing an index on failure instead would need the link that has failed.
     pub index_packs: usize,
     /// The most JSON of the folders that are open at once. Further files in them go to `/extra`.
     pub tree_bytes: usize,

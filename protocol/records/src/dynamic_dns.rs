@@ -7,6 +7,7 @@
 //! rarely while the name is right.
 //!
 //! No decision reads a wall clock. Each node measures the pauses from when it first saw the latest update.
+//! There is no lease: any node serves, so two holders are harmless.
 
 use std::net::IpAddr;
 use std::time::Duration;

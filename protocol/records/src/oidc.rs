@@ -99,6 +99,7 @@ impl Connection {
 }
 
 /// A visit to the provider. The browser carries it encrypted, so any node can finish what another began.
+/// A stranger who begins one causes no write.
 #[derive(Encode, Decode)]
 #[cbor(map)]
 pub struct Ticket {

@@ -2,6 +2,7 @@
 //!
 //! Fitness decides who is asked and awaited. It never changes a quorum, the ring, eviction or removal. Deletions, receipts and
 //! conversion ignore it, and await every member that gossips.
+//! That makes a skipped reference safe.
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 //!
 //! A page carries only the first attempt at each file. Retries, and files that no page takes, have requests of their own, so
 //! [`attempts`](crate::attempts) settles a lost answer file by file.
+//! Pages grow only while they are answered quickly, because each write has a deadline.
 //!
 //! Filling pages takes hundreds of uploads at once. To bound connections and open files, each holds a [`Turn`] except while
 //! it waits for its page.

@@ -4,6 +4,9 @@
 //! prefers ChaCha20 and cannot be told otherwise, which costs more than half of the throughput on a
 //! CPU with AES instructions. Certificates are made and checked by `libp2p::tls::certificate`.
 //! Sessions are never resumed, and keys are never logged.
+//!
+//! It uses rustls's buffered interface. In rustls 0.23 the unbuffered one copies each record twice to send it, and does not
+//! export the keying material that proves the cluster key.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,6 @@
 //! The settings of an e-mail alert, and the URL as which they are stored.
+//!
+//! That needs no format level. An older node fails to send to such a URL and says so, where it would ignore a new record.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
 //! Adds, changes, lists and removes backups. An admin's request only changes a record, on which the responsible node then acts.
+//! So any node accepts the request, and it survives a restart.
 
 use std::time::Duration;
 

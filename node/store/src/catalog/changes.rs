@@ -2,6 +2,8 @@
 //!
 //! A cursor names a row by its number and a random tag, and is valid only while that row exists. So one check refuses a
 //! cursor that has expired, is another node's, was guessed, or is newer than a restored database. The log is never empty.
+//!
+//! Dots cannot be cursors, because tombstones are collected within seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

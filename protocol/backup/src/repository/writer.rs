@@ -90,6 +90,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Records in the next index file when a pack has left the index.
+    /// The time then changes with the index, and survives the cluster.
     pub async fn retire(&mut self, pack: Id, time: UnixMillis) -> Result<()> {
         self.unindexed.retired.insert(pack, time);
         if self.unindexed.retired.len() >= self.lock.repository.client.limits.blobs {

@@ -3,6 +3,9 @@
 //! The format fixes the code: GF(2^8) with the polynomial 0x11d and ISA-L's Cauchy matrix, in which parity shard i takes data
 //! shard j times the inverse of i XOR j. `tests/vectors/shards.txt` has parity that ISA-L computed.
 //!
+//! `rusty_erasure` was faster than `reed-solomon-erasure` and `reed-solomon-simd`, and selects its instructions at run time. The
+//! crate is young, so a node compares its SIMD code with its portable code before using it.
+//!
 //! These functions take milliseconds, so async callers run them on a blocking thread.
 
 mod encoding;

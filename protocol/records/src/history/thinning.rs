@@ -38,6 +38,7 @@ const LATEST: usize = 10;
 pub const LASTING: Duration = Duration::from_secs(10 * MINUTE.as_secs());
 
 /// So many creations, removals and changes of key of a name are kept for each day (UTC).
+/// They are the day's first, so that later writes cannot push them out.
 pub const PER_DAY: usize = 16;
 
 /// A name with so many overwritten versions has a long series.

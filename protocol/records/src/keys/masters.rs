@@ -1,6 +1,7 @@
 //! The master secret and those that resets have replaced: the plaintext of a `SealedSecret`.
 //!
 //! A reset encrypts no record anew, so no crash and no late write can leave a record without its key.
+//! Encrypting them anew would hide nothing from the thief.
 
 use kepler_types::key_records::SealedSecret;
 use kepler_types::record::{Cbor, Record};

@@ -3,6 +3,8 @@
 //! Such a file is dated by its version, but a move, a copy or a restore writes a new version. So these *pin* the old version's
 //! time as [`MTIME`], and repeat it in [`ATTRIBUTE`] to tell it from a writer's own. A pinned date ends with the next edit,
 //! makes no difference between two files, and is not S3 user metadata.
+//!
+//! Pinning at the upload instead would miss the files that are already stored.
 
 use super::{FileMeta, MTIME, Time, text};
 use crate::attributes::Attributes;
