@@ -160,7 +160,7 @@ async fn write_coded(cluster: &Cluster, scheme: Scheme, name: &str, seed: u64) -
         ensure!(file.is_coded(cluster, scheme), "{:?}", file.pieces(cluster));
         let sent = transferred(cluster, "bytes").await? - before;
         ensure!(sent < 1.5 * SIZE as f64, "{sent} bytes were sent");
-        let copies = 3.min(scheme.parity() + 1);
+        let copies = scheme.parity() + 1;
         ensure!((replicas.acked, replicas.wanted) == (copies, copies), "{replicas:?}");
         ensure!(replicas.nodes.len() >= scheme.width() && replicas.queued.is_empty(), "{replicas:?}");
         written = Some(file);

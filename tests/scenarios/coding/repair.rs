@@ -30,7 +30,7 @@ pub(super) async fn coded(
 ) -> Result<(Cluster, Vec<Stored>)> {
     let cluster = Cluster::start_with(nodes, &with(settings)).await?;
     set_redundancy(&cluster, "2+1").await?;
-    let files = write(&cluster, "coded", full_or(10 * count, count), SIZE).await?;
+    let files = write(&cluster, "coded", count, SIZE).await?;
     until_coded(&cluster, &files, SCHEME).await?;
     Ok((cluster, files))
 }
@@ -44,7 +44,7 @@ fn fullest(cluster: &Cluster) -> usize {
 
 #[tokio::test]
 async fn a_dead_nodes_shards_are_rebuilt_on_a_spare() -> Result<()> {
-    let (mut cluster, files) = coded(4, 8, &[]).await?;
+    let (mut cluster, files) = coded(4, full_or(80, 8), &[]).await?;
     let dead = fullest(&cluster);
     cluster.nodes[dead].kill();
     until_coded(&cluster, &files, SCHEME).await?;
@@ -53,7 +53,7 @@ async fn a_dead_nodes_shards_are_rebuilt_on_a_spare() -> Result<()> {
 
 #[tokio::test]
 async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room() -> Result<()> {
-    let (mut cluster, files) = coded(4, 12, &[]).await?;
+    let (mut cluster, files) = coded(4, full_or(120, 12), &[]).await?;
     let full = cluster.nodes.len();
     cluster.prepare()?.set("MIN_FREE_MB", "1000000000");
     cluster.nodes[full].start()?;
@@ -86,7 +86,7 @@ async fn a_node_with_room_holds_the_shards_of_a_full_owner_until_that_has_room()
 async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() -> Result<()> {
     // No periodic comparison comes in time, so the write itself has to start the conversion.
     let settings = [("INVENTORY_INTERVAL_SECS", "86400"), ("REPAIR_DELAY_SECS", "86400")];
-    let (mut cluster, _) = coded(4, 8, &settings).await?;
+    let (mut cluster, _) = coded(4, full_or(80, 8), &settings).await?;
     let full = fullest(&cluster);
     cluster.nodes[full].terminate().await?;
     cluster.nodes[full].set("MIN_FREE_MB", "1000000000");
@@ -172,7 +172,7 @@ async fn disks_that_are_filled_to_their_reserve_are_converted() -> Result<()> {
 
 #[tokio::test]
 async fn corrupt_truncated_and_removed_shards_are_rebuilt_without_a_reader() -> Result<()> {
-    let (cluster, files) = coded(3, 6, &[("SCRUB_INTERVAL_SECS", "5")]).await?;
+    let (cluster, files) = coded(3, full_or(60, 6), &[("SCRUB_INTERVAL_SECS", "5")]).await?;
     for (turn, file) in files.iter().enumerate() {
         let mut stored = cluster.nodes[turn / 2 % 3].chunk_files().into_iter();
         let (_, path) =
@@ -193,7 +193,7 @@ async fn corrupt_truncated_and_removed_shards_are_rebuilt_without_a_reader() -> 
 
 #[tokio::test]
 async fn after_a_lost_database_deleted_files_free_all_their_shards_and_others_keep_theirs() -> Result<()> {
-    let (mut cluster, files) = coded(3, 6, &[]).await?;
+    let (mut cluster, files) = coded(3, full_or(60, 6), &[]).await?;
     let (deleted, kept) = files.split_at(files.len() / 2);
     // One chunk outlives the file that brought it, by a deduplicated write.
     let twin = Stored { name: "twin".to_owned(), ..deleted[0].clone() };
@@ -218,7 +218,7 @@ async fn after_a_lost_database_deleted_files_free_all_their_shards_and_others_ke
 
 #[tokio::test]
 async fn a_leaving_node_hands_its_shards_over_and_a_joining_one_gets_its_share() -> Result<()> {
-    let (mut cluster, files) = coded(4, 8, &[]).await?;
+    let (mut cluster, files) = coded(4, full_or(80, 8), &[]).await?;
     let leaver = fullest(&cluster);
     let node = &mut cluster.nodes[leaver];
     let request = node.client().post(format!("{}/v1/cluster/leave", node.url()));
