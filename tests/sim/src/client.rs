@@ -179,8 +179,8 @@ pub struct Clients {
     pub acknowledged: Vec<(u64, Version, Durability)>,
     open: BTreeMap<u64, Open>,
     moving: BTreeMap<u64, moves::Moving>,
-    /// When copies were first begun, by their new names.
-    pub copied: BTreeMap<usize, Instant>,
+    /// Where and when copies were first begun, by their new names.
+    pub copied: BTreeMap<usize, (Place, Instant)>,
     /// The new names of moves that were acknowledged.
     pub moved: Vec<usize>,
     durabilities: BTreeMap<u64, Durability>,

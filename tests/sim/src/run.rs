@@ -204,7 +204,7 @@ impl<P: Process> Run<P> {
 
     fn ask(&mut self, planned: &Planned) {
         let place = planned.place;
-        if !self.world.is_up(place) {
+        if !self.world.is_up(place) || self.takes_over_wrongly(planned) {
             return;
         }
         let now = self.world.now();

@@ -46,7 +46,7 @@ impl Clients {
 
     /// A copy begins with this read, or begins anew.
     pub(super) fn copy_begins(&mut self, operation: u64, planned: Planned, to: usize, now: Instant) {
-        self.copied.entry(to).or_insert(now);
+        self.copied.entry(to).or_insert((planned.place, now));
         self.moving.insert(operation, Moving::Copies { planned, to });
     }
 
@@ -78,7 +78,7 @@ impl Clients {
                 Ask::Get { name: name_of(to), copied: true }
             }
             Some(value) => {
-                let began = self.copied[&to];
+                let (_, began) = self.copied[&to];
                 let was_seen = |dot: &Dot| stored_at.get(dot).is_some_and(|at| *at <= began);
                 if !is_to_copy(survivors, was_seen) {
                     return None;

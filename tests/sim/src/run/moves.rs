@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_types::version::{Dot, Version};
 
 use super::Run;
-use crate::client::{is_numbered, name_of};
+use crate::client::{Kind, Planned, is_numbered, name_of};
 use crate::invariants::Invariant;
 use crate::network::Place;
 use crate::process::{Answer, Durable, Process};
@@ -29,6 +29,15 @@ impl<P: Process> Run<P> {
         self.began_with.insert(operation, process.copies());
         self.relocations.insert(operation);
         self.send(place, operation, ask);
+    }
+
+    /// Whether this would take a copy over although its first node runs, or is no member.
+    ///
+    /// Only an absent member keeps the tombstone of a deleted copy from being collected. INVARIANTS.md lists that gap.
+    pub(super) fn takes_over_wrongly(&self, planned: &Planned) -> bool {
+        let Kind::Copy { to } = planned.kind else { return false };
+        let is_absent = |place: &Place| !self.world.is_up(*place) && self.rosters.members.contains(place);
+        self.clients.copied.get(&to).is_some_and(|(first, _)| !is_absent(first))
     }
 
     /// What a move to this version left under the old name.
