@@ -74,8 +74,8 @@ impl Node {
 
     pub(super) fn witness_release(&self, room: &mut Room, now: Instant, claim: &Claim) {
         self.witness_breaker(room, &claim.chunk);
-        // A piece in a form that was converted has no grace.
-        if claim.chunk.shard().is_none() && claim.shards.is_empty() {
+        // A piece in a form that was converted has no grace, and neither has a node that leaves.
+        if claim.chunk.shard().is_none() && claim.shards.is_empty() && !self.departure.is_leaving() {
             self.witness_grace(room, claim);
         }
         let age = now.since(claim.asked_at);
@@ -88,8 +88,6 @@ impl Node {
     fn witness_grace(&self, room: &mut Room, claim: &Claim) {
         let grace = self.healing.config.handoff_grace;
         let me = self.seat.id;
-        // Who leaves has no grace.
-        let grace = if self.departure.is_leaving() { Duration::ZERO } else { grace };
         let witness = &mut room.witness;
         let waited = witness.surplus.get(&claim.chunk).map(|(since, _)| witness.uptime - *since);
         witness.break_if(
