@@ -17,6 +17,9 @@ const READY_WITHIN: Duration = Duration::from_secs(120);
 /// How long after that a node may refuse writes: its view may still lack somebody whose rumour it missed.
 const WRITES_WITHIN: Duration = Duration::from_secs(15);
 
+/// How long a request from before may still take. It may be a slow upload, or cross links that delay each of its steps.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(120);
+
 /// How long catalogs may differ once everything is healed and all are ready.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 
@@ -107,6 +110,7 @@ impl<P: Process> Run<P> {
         }
         self.until_ready("healing", self.plan.options.nodes)?;
         self.advance(Duration::from_secs(2));
+        self.until_answered()?;
         for place in 0..self.plan.options.nodes {
             let planned = Planned {
                 at: self.world.now(),
@@ -144,12 +148,27 @@ impl<P: Process> Run<P> {
         }
     }
 
+    /// The requests from the time of the faults end.
+    fn until_answered(&mut self) -> Result<(), Violation> {
+        let deadline = self.world.now() + ANSWERED_WITHIN;
+        while self.clients.under_way() > 0 {
+            if self.world.now() >= deadline {
+                let detail = format!("a request gets no answer after healing\n{}", self.states());
+                return Err(self.violation(Invariant::SettlesAfterFaults, detail));
+            }
+            self.advance(LOOK);
+        }
+        Ok(())
+    }
+
     /// Who is leaving leaves.
     fn until_left(&mut self) -> Result<(), Violation> {
         let deadline = self.world.now() + LEFT_WITHIN * self.plan.options.budget.scale;
         loop {
-            let leaves = |place: &Place| {
-                self.world.nodes[*place].process.as_ref().is_some_and(|process| process.is_leaving())
+            // One that is restarting goes on afterwards.
+            let leaves = |place: &Place| match &self.world.nodes[*place].process {
+                Some(process) => process.is_leaving(),
+                None => self.harm.leavers.contains(place),
             };
             let Some(place) = (0..self.plan.options.nodes).find(leaves) else { return Ok(()) };
             if self.world.now() >= deadline {
