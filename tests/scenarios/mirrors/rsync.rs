@@ -134,7 +134,7 @@ fn change(rng: &mut Rng, root: &Path, clock: u64) -> Result<()> {
     match rng.u8(..12) {
         0 if exists => fs::set_permissions(&path, Permissions::from_mode(0o700 | rng.u32(..0o100)))?,
         // Rules for folders only match `data`. It stays a folder, since we keep an excluded folder that rsync replaces.
-        1 | 3.. if path.ends_with("data") => fs::create_dir_all(&path)?,
+        0 | 1 | 3.. if path.ends_with("data") => fs::create_dir_all(&path)?,
         1 if exists && other != path && !other.ends_with("data") => {
             clear(&other).and_then(|()| fs::rename(&path, &other))?
         }
