@@ -45,6 +45,16 @@ fn no_clobber_says_that_the_file_exists() {
 }
 
 #[test]
+fn a_command_that_an_older_node_lacks_advises_an_upgrade() {
+    let detail = "no such path: GET / lists the routes";
+    let unknown = json!({ "type": "not-found", "title": "", "status": 404, "detail": detail });
+    let (home, url) = (tempfile::tempdir().expect("a folder"), http::start(move |_| answer(404, &unknown)));
+    let error = error(home.path(), &url, "oidc status");
+    assert!(error["error"].to_string().contains("upgrade it"), "{error}");
+    assert_eq!(error["exit"], 3);
+}
+
+#[test]
 fn a_saved_login_for_another_address_is_named() {
     let (home, url) = (tempfile::tempdir().expect("a folder"), http::start(|_| problem(401)));
     let message = || error(home.path(), &url, "ls")["error"].to_string();
