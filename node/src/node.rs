@@ -20,6 +20,7 @@ mod membership;
 mod name_holder;
 mod secrets;
 mod seeds;
+mod settings_file;
 mod setup_link;
 mod systemd;
 mod upnp;

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use kepler_protocol::typed;
 use kepler_types::lock_out::{FILE, LockOutState, Round};
+pub use kepler_types::lock_out::{SAVED, SETTINGS_FILE_VARIABLE};
 
-use crate::settings::Settings;
+use crate::settings::{Settings, Syntax};
 
 /// The API token of the latest lock-out, unless `configured` is a later one.
 pub fn api_token(data_dir: &Path, configured: Option<String>) -> Option<String> {
@@ -16,6 +17,20 @@ pub fn api_token(data_dir: &Path, configured: Option<String>) -> Option<String> 
         }
         _ => configured,
     }
+}
+
+/// Writes the secrets of a lock-out to the settings file that a node's environment names. Returns whether it names one.
+pub fn save_in_named_file() -> Result<bool> {
+    let Some(file) = std::env::var_os(SETTINGS_FILE_VARIABLE) else { return Ok(false) };
+    let data_dir = std::env::var_os("DATA_DIR").context("DATA_DIR is not set")?;
+    save_in(Path::new(&file), Path::new(&data_dir))?;
+    Ok(true)
+}
+
+/// Writes the secrets of a lock-out to a settings file that is not the package's.
+pub fn save_in(file: &Path, data_dir: &Path) -> Result<()> {
+    let mut settings = Settings::load(file, Syntax::Plain)?;
+    if update_settings(&mut settings, data_dir)? { settings.save(file) } else { Ok(()) }
 }
 
 /// Replaces the secrets that a finished lock-out has ended, and returns whether there was one. Secret files are left to

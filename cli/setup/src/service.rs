@@ -20,6 +20,7 @@ use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _};
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_requests::login::user_folder;
+use kepler_types::lock_out::SETTINGS_FILE_VARIABLE;
 
 pub use self::access::SettingPath;
 use self::access::{Obstacle, UnitAccess};
@@ -306,7 +307,7 @@ impl Service {
         let mut command = Command::new(node_program());
         let inherited = ["PATH", "HOME"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         command.env_clear().envs(inherited).env("DATA_DIR", &self.default_data_dir).current_dir("/");
-        command.env(SETTINGS_SOURCE, "user-file");
+        command.env(SETTINGS_SOURCE, "user-file").env(SETTINGS_FILE_VARIABLE, self.settings_file());
         command.envs(settings.variables().filter(|(_, value)| !value.is_empty()));
         command
     }

@@ -59,4 +59,6 @@ pub enum UnitHook {
     Prepare,
     /// List the node's folders, each after its setting.
     Folders,
+    /// Write the secrets of a finished lock-out to the settings file. Nodes without the package use this too.
+    SaveSecrets,
 }

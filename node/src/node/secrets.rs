@@ -19,6 +19,8 @@ use kepler_service::Services;
 use tokio::signal::unix::Signal;
 use tracing::info;
 
+use super::settings_file;
+
 /// How often the files are looked at. One that changed is read once it has rested for as long.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
@@ -106,6 +108,12 @@ impl Worker for Secrets {
 async fn reload(handles: &Handles, services: &Services, gateway: &gateway::Config) -> Result<()> {
     let read = tokio::task::spawn_blocking(Config::parse).await?;
     let security = read.map_err(|faults| anyhow!("keeping the current keys and tokens: {faults}"))?.security;
+    if services.lock_out_rounds.is_locking_out()
+        && !security.lock_out.is_locking_out
+        && let Some(data_dir) = security.lock_out_file.parent()
+    {
+        settings_file::save_new_secrets(data_dir).await;
+    }
     replace(handles, services, gateway, &security).await.context("apply the new keys and tokens")?;
     info!(keys = security.cluster_keys.len(), tokens = security.api_tokens.len(), "reloaded keys and tokens");
     Ok(())

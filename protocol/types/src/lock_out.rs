@@ -17,6 +17,12 @@ use crate::node_id::NodeId;
 /// The file in the data directory that holds a [`LockOutState`].
 pub const FILE: &str = "lock-out";
 
+/// The variable in which `kepler` names the settings file of a node that it starts itself.
+pub const SETTINGS_FILE_VARIABLE: &str = "KEPLER_SETTINGS_FILE";
+
+/// What `kepler service save-secrets` prints once the settings file has the new secrets.
+pub const SAVED: &str = "saved";
+
 /// How far a member has come. From the first round on, it accepts only the new API token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]

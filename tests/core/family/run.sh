@@ -73,6 +73,12 @@ up 3 "INVITATION=$(at 1 invite)"
 eventually alive 3 at 3
 ok 'a machine that has left returns only with a new invitation'
 
+first_secrets=$(grep -E '^(CLUSTER_KEY|API_TOKEN)=' v2/kepler.env)
+stolen=$(sed -n 's/^NODE_ID=//p' v3/kepler.env)
+DATA_DIR=$work/v1 HTTP_PORT=3001 eventually at 1 cluster lock-out "$stolen" --yes
+if grep -xF "$first_secrets" v{1,2}/kepler.env; then fail 'a volume still has a stolen secret'; fi
+ok 'a lock-out replaces the secrets in the volumes of running nodes'
+
 up 4 NODE_ID=plain "CLUSTER_KEY=$(kepler key generate)" "API_TOKEN=$api_token"
 eventually alive 1 admin kepler --url http://127.0.0.1:3004
 [ ! -e v4/kepler.env ] || fail 'settings were saved unasked'

@@ -225,9 +225,9 @@ cabin cluster lock-out n2 --yes
 learn_secrets
 has_no_new_secret kepler-data/n2
 crash 2
-cabin start --user
 grep -qx "CLUSTER_KEY=$new_key" cabin/.config/kepler/kepler.env
-ok "a user's node locks another out, and its settings get the new secrets"
+grep -qx "API_TOKEN=$api_token" cabin/.config/kepler/kepler.env
+ok "a user's node locks another out, and its settings get the new secrets without a restart"
 
 refuses 'add --lost' lock_out cabin --yes
 stolen_token=$api_token

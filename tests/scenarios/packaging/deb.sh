@@ -195,6 +195,7 @@ on pi sh -ec 'mkdir units && /usr/local/lib/systemd/system-generators/kepler-gen
 diff - <(on pi sh -c 'cd units && ls -d */*') <<'END'
 dev-disk-by\x2dlabel-usb.device.wants/kepler-disk@mnt-usb\x20disk.service
 dev-disk-by\x2duuid-1234.device.wants/kepler-disk@var-lib-kepler.service
+kepler-node.service.wants/kepler-secrets.socket
 mnt-store.mount.d/kepler.conf
 END
 ok "the unit gets its settings from kepler, and the generator ties disks and mounts to it"

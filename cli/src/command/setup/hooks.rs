@@ -1,8 +1,9 @@
-//! `kepler service`: what the package's unit and its generator ask about the settings.
+//! `kepler service`: what the package's unit, its generator and the node ask about the settings.
 
 use std::io::Write as _;
 
 use anyhow::Result;
+use kepler_setup::lock_out::{SAVED, save_in_named_file};
 use kepler_setup::service::Service;
 
 use super::save_new_secrets;
@@ -10,17 +11,24 @@ use crate::args::UnitHook;
 
 /// Takes no lock, since `kepler start` holds it while it waits for the unit.
 pub fn run(hook: UnitHook) -> Result<()> {
-    let service = Service::packaged()?;
     match hook {
         UnitHook::Prepare => {
+            let service = Service::packaged()?;
             save_new_secrets(&service);
             service.prepare_start()
         }
         UnitHook::Folders => {
+            let service = Service::packaged()?;
             for folder in service.paths(&service.settings()?).iter().filter(|named| named.is_folder()) {
                 writeln!(std::io::stdout(), "{} {}", folder.setting, folder.path.display())?;
             }
             Ok(())
+        }
+        UnitHook::SaveSecrets => {
+            if !save_in_named_file()? {
+                Service::packaged()?.save_new_secrets()?;
+            }
+            Ok(writeln!(std::io::stdout(), "{SAVED}")?)
         }
     }
 }

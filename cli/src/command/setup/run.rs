@@ -13,6 +13,7 @@ use kepler_protocol::node_id::NodeId;
 use kepler_requests::Failure;
 use kepler_requests::login::LoginOptions;
 use kepler_setup::draft::offer;
+use kepler_setup::lock_out::{SETTINGS_FILE_VARIABLE, save_in};
 use kepler_setup::redeem::redeem;
 use kepler_setup::service::{holds_node, node_program};
 use kepler_setup::settings::Settings;
@@ -28,8 +29,9 @@ pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
     if variable("INVITATION_FILE").is_some() {
         output.note("INVITATION_FILE has no effect: set INVITATION to the invitation itself");
     }
-    let saved = match Volume::from_environment()? {
-        Some(volume) => prepare(output, &volume).map_err(|error| explain_denied(error, &volume))?,
+    let volume = Volume::from_environment()?;
+    let saved = match &volume {
+        Some(volume) => prepare(output, volume).map_err(|error| explain_denied(error, volume))?,
         None if variable("INVITATION").is_some() || wants_new_cluster() => {
             return Err(Failure::Usage("set DATA_DIR to the folder for this node's data".to_owned()).into());
         }
@@ -42,6 +44,9 @@ pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
         }
     }
     let mut command = node_command(saved.as_ref());
+    if let Some(volume) = volume.filter(|_| saved.is_some()) {
+        command.env(SETTINGS_FILE_VARIABLE, volume.settings_file());
+    }
     if wants_new_cluster() {
         // The node knows only this spelling.
         command.env("NEW_CLUSTER", "yes");
@@ -69,6 +74,9 @@ fn prepare(output: &Output, volume: &Volume) -> Result<Option<Settings>> {
         return Ok(None);
     }
     let _lock = volume.lock()?;
+    if let Err(error) = save_in(&volume.settings_file(), &volume.path) {
+        output.note(&format!("could not update the secrets in the settings: {error:#}"));
+    }
     let settings = volume.settings()?;
     let has_left = volume.path.join(LEFT_FILE).exists();
     match invitation {

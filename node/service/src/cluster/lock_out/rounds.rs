@@ -57,7 +57,8 @@ impl LockOutRounds {
         self.loaded.borrow().secrets.clone()
     }
 
-    pub(crate) fn is_locking_out(&self) -> bool {
+    /// Whether this node has entered a lock-out, and has not finished it.
+    pub fn is_locking_out(&self) -> bool {
         self.loaded.borrow().secrets.is_locking_out
     }
 
