@@ -252,7 +252,7 @@ impl Swim {
                 m.session = None;
                 m.namesake = Some(header.process());
             });
-            self.suspect(now, slot);
+            self.suspect_as_replaced(now, slot);
             if let Message::Ping { nonce } = packet.message {
                 self.send_refusal(from, sender, nonce);
             }

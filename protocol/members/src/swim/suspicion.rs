@@ -93,6 +93,14 @@ impl Suspicions {
         true
     }
 
+    /// Shortens a suspicion to its least timeout.
+    pub fn confirm_fully(&mut self, now: Instant, slot: Slot) {
+        if let Some(suspicion) = self.open.get(&slot) {
+            let earliest = now.max(suspicion.started + suspicion.least);
+            self.set_deadline(slot, suspicion.deadline.min(earliest));
+        }
+    }
+
     /// The members whose probes of the suspect failed.
     pub fn accusers(&self, slot: Slot) -> &[NodeId] {
         self.open.get(&slot).map_or(&[], |s| &s.accusers)

@@ -182,6 +182,22 @@ fn accusations_far_ahead_or_of_another_key_are_not_believed() {
 }
 
 #[test]
+fn a_node_that_was_cut_off_gives_a_replaced_member_up_after_the_least_timeout() {
+    let (mut a, _) = pair();
+    a.assume([("c", 3), ("d", 4), ("e", 5)].map(|(name, port)| swim(name, port).me));
+    a.health.worsen(health::MAX_HEALTH);
+    let (slot, _) = a.members.find(&id("b")).unwrap();
+    let at = |millis| Instant::ZERO + Duration::from_millis(millis);
+    a.suspect(at(0), slot);
+    assert_eq!(a.suspicions.next(), Some(at(50_000)));
+
+    let successor = Swim::new(at(0), Config { epoch: 2, ..config("b", 9) }, fastrand::Rng::with_seed(9));
+    a.apply_claim(at(1_000), successor.me.claim().clone(), true);
+    assert_eq!(a.suspicions.next(), Some(at(12_500)));
+    assert_eq!(a.member(&id("b")).unwrap().0, State::Suspect, "it may still refute");
+}
+
+#[test]
 fn only_the_member_itself_says_that_it_left_and_nobody_then_calls_it_dead() {
     let (mut a, mut b) = pair();
     b.leave();

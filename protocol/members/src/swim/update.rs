@@ -76,7 +76,7 @@ impl Swim {
             // The members that accepted the new key saw this member die. An indirect probe cannot check that, because
             // the helpers would reach the new node.
             if !self.has_answered_lately(now, member) {
-                self.suspect(now, slot);
+                self.suspect_as_replaced(now, slot);
             }
             return;
         }
@@ -167,6 +167,13 @@ impl Swim {
         let Some(member) = self.members.get(slot).filter(|m| m.state().is_reachable()) else { return };
         let incarnation = member.statement().incarnation;
         self.accuse(now, slot, incarnation, &[self.config.id]);
+    }
+
+    /// Suspects a member whose id another key has claimed. Nobody who has accepted that key can confirm the suspicion, so the
+    /// claim counts as all confirmations.
+    pub(super) fn suspect_as_replaced(&mut self, now: Instant, slot: Slot) {
+        self.suspect(now, slot);
+        self.suspicions.confirm_fully(now, slot);
     }
 
     /// Starts a suspicion, or confirms an open one. Returns whether it is new.
