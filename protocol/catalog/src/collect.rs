@@ -219,6 +219,7 @@ impl Catalog {
         if !self.collect.members.contains_key(&self.config.node) {
             return Ok(());
         }
+        self.ask_outdated_members(step.now);
         let stubs = step.storage.stubs_after(self.collect.cursor.as_ref(), BATCH)?;
         self.collect.cursor = None;
         if stubs.len() == BATCH {
@@ -250,6 +251,17 @@ impl Catalog {
         self.collect.awaited =
             relocation::forget_arrived(step.storage, self.knowledge.seen(), &self.collect.awaited)?;
         self.collect_tombstones(step)
+    }
+
+    /// Schedules exchanges with the members whose last digest is no longer ours. After a partition, members probe each other
+    /// so rarely that the next announcement can take half a minute.
+    fn ask_outdated_members(&mut self, now: Instant) {
+        let ours = self.knowledge.digest();
+        for (member, (_, theirs)) in &self.collect.heard {
+            if *theirs != ours && self.is_reachable(member) {
+                self.exchange.peers.differs(now, *member, *theirs);
+            }
+        }
     }
 
     /// Takes the next batch early, unless a member is away: all that it has missed stays, and would be read again and again.
