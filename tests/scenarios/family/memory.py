@@ -344,7 +344,8 @@ def users(_):
 
 @scenario
 def invitations(_):
-    admin("POST /v1/invitations", {})
+    # Each revocation rewrites all that have not expired. Thousands of such writes would fill the database's caches.
+    admin("POST /v1/invitations", {"expires_in_secs": 1})
     admin("DELETE /v1/invitations")
 
 
