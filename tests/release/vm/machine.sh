@@ -7,7 +7,7 @@ console_port=2323
 # build_image FOLDER: leaves a kernel, an initrd, a system disk and root's ssh key there. Needs the network.
 build_image() {
   local packages=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,openssh-server,adduser,ca-certificates,curl,fuse3,e2fsprogs
-  packages+=,cryptsetup,systemd-cryptsetup,tang,clevis-systemd
+  packages+=,oathtool,cryptsetup,systemd-cryptsetup,tang,clevis-systemd
   mkdir -p "$1"
   # shellcheck disable=SC2016 # mmdebstrap sets $1
   mmdebstrap --quiet --variant=apt --architectures=amd64 --include=$packages --dpkgopt=force-unsafe-io \
@@ -52,7 +52,7 @@ power_on() {
   ip tuntap add guest mode tap
   ip address add 192.0.2.1/24 dev guest
   ip link set guest up
-  qemu-system-x86_64 -accel kvm -accel tcg -cpu Westmere -m 1536 -nodefaults -display none -serial chardev:console \
+  qemu-system-x86_64 -accel "${QEMU_ACCEL:-kvm}" -accel tcg -cpu Westmere -m 1536 -nodefaults -display none -serial chardev:console \
     -chardev "socket,id=console,host=127.0.0.1,port=$console_port,server=on,wait=off,logfile=console.log" \
     -daemonize -pidfile qemu.pid -device virtio-rng -nic tap,ifname=guest,script=no,downscript=no,model=virtio-net-pci \
     -kernel "$1/kernel" -initrd "$1/initrd" \

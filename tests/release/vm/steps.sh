@@ -5,7 +5,7 @@ set -euxo pipefail
 settings=/etc/kepler/kepler.env
 chunks="/mnt/Anna's disk"
 url=http://127.0.0.1:3000
-annas_password='correct horse battery'
+password='correct horse battery'
 
 # The deadline only ends a test that hangs.
 eventually() {
@@ -62,11 +62,36 @@ check_folder() {
 
 check_files() { check_folder files files; }
 
-# on_device DEVICE ARGUMENT...: runs kepler with the login that this device of Anna's has saved.
+# on_device DEVICE ARGUMENT...: runs kepler with the login that this device has saved.
 on_device() { XDG_CONFIG_HOME=$PWD/$1 kepler "${@:2}"; }
 
 # sign_in DEVICE URL
-sign_in() { on_device "$1" login "$2" --user anna <<<"$annas_password"; }
+sign_in() { on_device "$1" login "$2" --user anna <<<"$password"; }
+
+# post PATH JSON [CURL-FLAG...]
+post() { curl --fail-with-body --silent --show-error "$url/v1/$1" --json "$2" "${@:3}"; }
+
+# field NAME: prints that text of the JSON on standard input.
+field() { grep -oP "\"$1\":\"\K[^\"]+"; }
+
+# add_user NAME FLAG...: chooses the password, and prints the device key.
+add_user() {
+  local code
+  code=$(kepler user add "$@" | grep -m 1 -oP '#welcome=\K[^&]+')
+  post sessions "{\"user\": \"$1\", \"password\": \"$password\", \"code\": \"$code\"}" | field token
+}
+
+# enrol KEY: turns the second factor of that device's user on.
+enrol() {
+  local code
+  post second-factor/seed '' --oauth2-bearer "$1" | field secret >seed
+  code=$(oathtool --totp --base32 "$(<seed)")
+  post second-factor/enable "{\"password\": \"$password\", \"secret\": \"$(<seed)\", \"otp\": \"$code\"}" --oauth2-bearer "$1" |
+    grep -oP '"codes":\["\K[^"]+' >recovery-code
+}
+
+# sign_in_ben URL [CODE]
+sign_in_ben() { printf '%s\n' "$password" "${@:2}" | on_device bens-laptop login "$1" --user ben; }
 
 install_old() {
   await_jobs
@@ -84,16 +109,14 @@ END
 }
 
 fill_old() {
-  local code
   mkdir files
   echo small >files/small
   kepler put --quiet files/small files/small
   store old
-  code=$(kepler user add anna --quota 1GB | grep -oP '#welcome=\K[^&]+')
-  curl --fail-with-body --silent --show-error $url/v1/sessions \
-    --json "{\"user\": \"anna\", \"password\": \"$annas_password\", \"code\": \"$code\"}"
+  add_user anna --quota 1GB
   sign_in laptop $url
-  kepler user add ben --admin
+  add_user ben --admin >bens-key
+  enrol "$(<bens-key)"
   echo 'the password of the backup' >password
   kepler backup add usb 'nas:/mnt/usb disk/kepler' --password-file password
   kepler backup run usb --wait
@@ -162,6 +185,13 @@ check_logins() {
   done
 }
 
+check_second_factor() {
+  prints 'on the line after the password' sign_in_ben $url
+  sign_in_ben $url "$(oathtool --totp --base32 --now '30 seconds' "$(<seed)")"
+  sign_in_ben $url "$(<recovery-code)"
+  prints 'already used' sign_in_ben $url "$(<recovery-code)"
+}
+
 merge_pending_changes() {
   local conflict
   on_device laptop sync --two-way documents
@@ -188,6 +218,7 @@ restore_old_backup() {
   check_files
   unset KEPLER_TOKEN
   sign_in tablet $KEPLER_URL
+  prints 'on the line after the password' sign_in_ben $KEPLER_URL
   systemctl stop empty-cluster
 }
 
@@ -285,6 +316,24 @@ stay_stopped() {
   prints inactive systemctl is-active kepler-node
   kepler start
   await_node
+  check_files
+}
+
+lock_out() {
+  local secrets pid
+  pid=$(node_pid)
+  mapfile -t secrets < <(grep -E '^(CLUSTER_KEY|API_TOKEN)=' $settings)
+  systemd-run --unit stolen env NODE_ID=stolen DATA_DIR="$PWD/stolen" BIND_ADDR=192.0.2.2 SEEDS=192.0.2.2:4000 \
+    HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001 MIN_FREE_MB=64 "${secrets[@]}" kepler-node
+  eventually prints '"members":\["nas","stolen"\]' kepler cluster status --json
+  eventually kepler cluster lock-out stolen --lost --yes
+  prints '^$' grep --fixed-strings -e "${secrets[0]}" -e "${secrets[1]}" $settings
+  [ "$(node_pid)" = "$pid" ]
+  systemctl stop stolen
+
+  dpkg --install old.deb
+  await_node
+  prints 401 curl --silent --oauth2-bearer "${secrets[1]#*=}" http://127.0.0.1:443/v1/me
   check_files
 }
 
