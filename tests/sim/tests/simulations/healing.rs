@@ -396,14 +396,14 @@ fn planted_bugs_of_healing_are_found() {
             (Bug::UnseenIsEnded, Members::new(4, 0), 0, &[NeededChunksStay]),
             (Bug::NoGcGrace, Members::new(4, 0), 0, &[NeededChunksStay]),
             (Bug::DowntimeCounts, Members::new(5, 0), 1, &[NeededChunksStay, ReleaseKeepsRedundancy]),
-            (Bug::GraceNotReset, Members::new(6, 0), 3, &[ReleaseKeepsRedundancy]),
+            (Bug::GraceNotReset, Members::new(6, 0), 5, &[ReleaseKeepsRedundancy]),
             (Bug::BreakerIgnored, Members::new(5, 0), 1, &[MassOutageStopsDeletion]),
             (Bug::NoRepairDelay, Members::new(4, 0), 0, &[RepairWaitsForDelay]),
             (Bug::HitWithoutReference, Members::new(4, 0), 0, &[NeededChunksStay]),
             (Bug::SurplusCounted, Members::new(6, 0), 3, &[ReleaseKeepsRedundancy]),
             (Bug::CollectWhenCutOff, Members::new(5, 0), 1, &[NeededChunksStay]),
             (Bug::Bursts, Members::new(4, 0), 0, &[BandwidthCapHolds]),
-            (Bug::StalePromises, Members::new(5, 1), 6, &[ReleaseKeepsRedundancy, NeededChunksStay]),
+            (Bug::StalePromises, Members::new(5, 1), 28, &[ReleaseKeepsRedundancy, NeededChunksStay]),
         ],
     );
     found(

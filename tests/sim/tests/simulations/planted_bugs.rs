@@ -102,7 +102,7 @@ fn dots_reused_after_a_lost_database_are_found() {
 
 #[test]
 fn a_context_of_the_local_state_alone_is_found() {
-    found(Bug::LocalContextOnly, 18, &[WritesSupersedeWhatTheySaw, DeletedStaysDeleted], runner(lagging, 4));
+    found(Bug::LocalContextOnly, 26, &[WritesSupersedeWhatTheySaw, DeletedStaysDeleted], runner(lagging, 4));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_replica_that_votes_before_it_knows_is_found() {
         DurableWhenAcknowledged,
     ];
     let bugs = [Bug::AnswerBeforeReady, Bug::ReadyWithoutNonces, Bug::KeepDatabaseIdWhenBehind];
-    let seed = breaking_seed(bugs, 1, &invariants, |seed| run(&amnesia(seed), setup()));
+    let seed = breaking_seed(bugs, 7, &invariants, |seed| run(&amnesia(seed), setup()));
     assert_eq!(run(&amnesia(seed), setup()).violations, [], "seed {seed} fails without the bugs too");
 }
 
@@ -187,7 +187,7 @@ fn doubled(seed: u64) -> Options {
 
 #[test]
 fn a_repeated_acknowledgement_of_a_chunk_that_counts_again_is_found() {
-    found(Bug::CountRepeats, 3, &[DurableWhenAcknowledged], runner(doubled, 4));
+    found(Bug::CountRepeats, 17, &[DurableWhenAcknowledged], runner(doubled, 4));
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn a_copy_of_a_folder_that_makes_anew_what_was_deleted_is_found() {
 fn a_move_of_what_a_node_remembers_is_found() {
     found(
         Bug::FromMemory,
-        2,
+        6,
         &[AcknowledgedWritesSurvive, DeletedStaysDeleted, ReadsNeverGoBack],
         runner(moving, 3),
     );

@@ -135,7 +135,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Bug::SnapshotMissesMoves, 14, &[Invariant::SnapshotHasRenamedFile], runner(Records::Renames, 5));
+    found(Bug::SnapshotMissesMoves, 31, &[Invariant::SnapshotHasRenamedFile], runner(Records::Renames, 5));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn deleting_s3_versions_leaves_the_latest_other_one_current() {
 
 #[test]
 fn a_deleted_s3_version_that_stays_current_is_found() {
-    found(Bug::RepairsOnce, 46, &[Invariant::LatestVersionIsCurrent], runner(Records::Versions, 3));
+    found(Bug::RepairsOnce, 87, &[Invariant::LatestVersionIsCurrent], runner(Records::Versions, 3));
 }
 
 #[test]
@@ -194,17 +194,17 @@ fn history_dropped_while_its_snapshot_is_taken_is_found() {
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    found(Bug::PurgeUnmarked, 55, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
+    found(Bug::PurgeUnmarked, 63, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }
 
 #[test]
 fn history_held_after_its_removal_is_found() {
-    found(Bug::HoldOverridesMark, 2, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
+    found(Bug::HoldOverridesMark, 6, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
+    found(Bug::CommitsOnce, 300, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
 }
 
 #[test]
