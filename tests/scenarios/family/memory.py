@@ -344,8 +344,7 @@ def users(_):
 
 @scenario
 def invitations(_):
-    # Each revocation rewrites all that have not expired. Thousands of such writes would fill the database's caches.
-    admin("POST /v1/invitations", {"expires_in_secs": 1})
+    admin("POST /v1/invitations", {})
     admin("DELETE /v1/invitations")
 
 
