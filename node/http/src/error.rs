@@ -265,7 +265,6 @@ impl Failure {
     }
 }
 
-/// Put, delete, copy, move.
 const fn whole_seconds(wait: Duration) -> u128 {
     wait.as_millis().div_ceil(1000)
 }
@@ -280,6 +279,7 @@ impl From<InvalidTarget> for Failure {
     }
 }
 
+/// Put, delete, copy, move.
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Self {
         let reason = error.stable_reason();
