@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Status;
 use kepler_protocol::shard::Scheme;
+use kepler_tests::cluster::full_or;
 use kepler_tests::command::user;
 use kepler_tests::files::{Stored, read_all};
 use kepler_tests::waits::eventually;
@@ -15,7 +16,7 @@ use super::survey::until_coded;
 #[tokio::test]
 async fn a_folder_that_was_renamed_during_an_outage_survives_a_lost_disk() -> Result<()> {
     let (mut cluster, mut files) =
-        coded(3, 5, &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "86400")]).await?;
+        coded(3, full_or(50, 5), &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "86400")]).await?;
     let garbage = files.remove(0);
     cluster.nodes[2].terminate().await?;
     let absent = cluster.nodes[2].id.to_string();

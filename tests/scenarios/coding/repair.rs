@@ -117,7 +117,8 @@ async fn a_write_beside_a_full_owner_becomes_shards_and_leaves_nothing_queued() 
 
 #[tokio::test]
 async fn a_folder_is_renamed_without_copies_while_a_node_is_down_and_keeps_that_nodes_shards() -> Result<()> {
-    let (mut cluster, files) = coded(3, 4, &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "86400")]).await?;
+    let (mut cluster, files) =
+        coded(3, full_or(40, 4), &[("HISTORY_DAYS", "0"), ("REPAIR_DELAY_SECS", "86400")]).await?;
     let on_disks = |cluster: &Cluster| -> Vec<Vec<String>> {
         cluster
             .nodes
@@ -244,7 +245,7 @@ async fn a_leaving_node_hands_its_shards_over_and_a_joining_one_gets_its_share()
 
 #[tokio::test]
 async fn writes_that_owe_copies_end_as_shards_with_nothing_owed() -> Result<()> {
-    let (mut cluster, mut files) = coded(3, 1, &[("REPAIR_DELAY_SECS", "86400")]).await?;
+    let (mut cluster, mut files) = coded(3, full_or(10, 1), &[("REPAIR_DELAY_SECS", "86400")]).await?;
     let bytes = random_bytes(1, SIZE);
     files.push(Stored {
         name: "fast".to_owned(),
