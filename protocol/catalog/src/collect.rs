@@ -5,6 +5,9 @@
 //! announcing a digest equal to ours, or by sending its seen dots in an exchange. Only its database on the roster
 //! counts. A surviving tombstone is collected with its stubs. Announcements are kept in memory only, so after a restart
 //! collection waits until every member has announced again.
+//!
+//! The tombstones of files stay while a folder job is unfinished. A resumed copy would otherwise copy a file again whose
+//! copy was deleted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,6 +68,8 @@ pub(crate) struct Collector {
     endings: Option<Name>,
     /// The cursor of the scan over awaited versions.
     awaited: Vec<u8>,
+    /// Whether a folder job was unfinished when this step began.
+    has_folder_job: bool,
     next: Instant,
 }
 
@@ -78,6 +83,7 @@ impl Collector {
             names: None,
             endings: None,
             awaited: Vec::new(),
+            has_folder_job: false,
             next: now + INTERVAL,
         }
     }
@@ -220,6 +226,7 @@ impl Catalog {
             return Ok(());
         }
         self.ask_outdated_members(step.now);
+        self.collect.has_folder_job = relocation::has_folder_job(&*step.storage)?;
         let stubs = step.storage.stubs_after(self.collect.cursor.as_ref(), BATCH)?;
         self.collect.cursor = None;
         if stubs.len() == BATCH {
@@ -264,9 +271,11 @@ impl Catalog {
         }
     }
 
-    /// Takes the next batch early, unless a member is away: all that it has missed stays, and would be read again and again.
+    /// Takes the next batch early, unless a member is away or a folder job runs. What stays for them would be read again and
+    /// again.
     fn hurry_collection(&mut self, at: Instant) {
-        if self.collect.members.keys().all(|member| self.is_reachable(member)) {
+        if !self.collect.has_folder_job && self.collect.members.keys().all(|member| self.is_reachable(member))
+        {
             self.collect.next = at;
         }
     }
@@ -331,6 +340,9 @@ impl Catalog {
 
     /// Whether the tombstones of a name have to stay, although all have seen them.
     fn is_still_needed(&self, step: &Step<'_>, name: &Name) -> Result<bool> {
+        if self.collect.has_folder_job && !name.is_system() {
+            return Ok(true);
+        }
         // A member that has not seen an earlier end would find the name empty, and take that for a lost row.
         let is_unseen = |stub: &Stub| self.knowledge.contains(&stub.dot) && !self.is_seen_by_all(&stub.dot);
         let mut after = None;

@@ -15,11 +15,15 @@ use std::collections::BTreeMap;
 use kepler_types::durability::Durability;
 use kepler_types::level;
 use kepler_types::level::Level;
+use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Moved, Version, head};
 
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, Table, from_record, to_record};
+
+/// The common prefix of the system names of folder jobs.
+pub const FOLDER_JOBS: &str = "folders/";
 
 /// Awaited versions that are looked at in one step.
 const AWAITED_AT_ONCE: usize = 1_000;
@@ -79,6 +83,21 @@ pub fn needs_two_steps(announced: impl IntoIterator<Item = Option<Level>>) -> bo
 pub fn is_to_copy(there: &[Version], was_seen: impl Fn(&Dot) -> bool) -> bool {
     let ended = |version: &Version| version.is_tombstone() && !was_seen(&version.dot);
     head(there).is_none() && (Bug::CopiesAnew.is_planted() || !there.iter().any(ended))
+}
+
+/// Whether a folder job has a record, and so may still need a tombstone for [`is_to_copy`].
+pub(crate) fn has_folder_job(storage: &dyn Storage) -> Result<bool> {
+    let prefix = Name::system(FOLDER_JOBS).expect("a valid name");
+    let mut after = prefix.clone();
+    while let Some(name) = storage.names(Some(&after), 1)?.pop()
+        && name.as_str().starts_with(prefix.as_str())
+    {
+        if storage.survivors(&name)?.iter().any(|survivor| !survivor.version.is_tombstone()) {
+            return Ok(true);
+        }
+        after = name;
+    }
+    Ok(false)
 }
 
 /// Notes the version that a move's tombstone points to, unless it is seen.

@@ -17,6 +17,7 @@ pub mod job;
 pub mod takeover;
 mod window;
 
+use kepler_catalog::relocation::FOLDER_JOBS;
 use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
@@ -157,7 +158,7 @@ pub struct JobRecord {
 }
 
 impl Record for JobRecord {
-    const PREFIX: &'static str = "folders/";
+    const PREFIX: &'static str = FOLDER_JOBS;
     type Key = String;
 }
 

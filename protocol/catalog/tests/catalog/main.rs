@@ -5,6 +5,7 @@ mod abandoned;
 mod ageing;
 mod audit;
 mod cluster;
+mod collection;
 mod exchange;
 mod history;
 mod merging;

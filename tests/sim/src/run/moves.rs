@@ -33,7 +33,7 @@ impl<P: Process> Run<P> {
 
     /// Whether this would take a copy over although its first node runs, or is no member.
     ///
-    /// Only an absent member keeps the tombstone of a deleted copy from being collected. INVARIANTS.md lists that gap.
+    /// This client writes no job record, so only an absent member keeps the tombstone of a deleted copy from being collected.
     pub(super) fn takes_over_wrongly(&self, planned: &Planned) -> bool {
         let Kind::Copy { to } = planned.kind else { return false };
         let is_absent = |place: &Place| !self.world.is_up(*place) && self.rosters.members.contains(place);
