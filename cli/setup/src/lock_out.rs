@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::typed;
 use kepler_types::lock_out::{FILE, LockOutState, Round};
 pub use kepler_types::lock_out::{SAVED, SETTINGS_FILE_VARIABLE};
@@ -19,18 +19,31 @@ pub fn api_token(data_dir: &Path, configured: Option<String>) -> Option<String> 
     }
 }
 
-/// Writes the secrets of a lock-out to the settings file that a node's environment names. Returns whether it names one.
-pub fn save_in_named_file() -> Result<bool> {
-    let Some(file) = std::env::var_os(SETTINGS_FILE_VARIABLE) else { return Ok(false) };
+/// Writes the secrets of a lock-out to the settings file that a node's environment names, and returns its settings.
+pub fn save_in_named_file() -> Result<Option<Settings>> {
+    let Some(file) = std::env::var_os(SETTINGS_FILE_VARIABLE) else { return Ok(None) };
     let data_dir = std::env::var_os("DATA_DIR").context("DATA_DIR is not set")?;
-    save_in(Path::new(&file), Path::new(&data_dir))?;
-    Ok(true)
+    save_in(Path::new(&file), Path::new(&data_dir)).map(Some)
 }
 
-/// Writes the secrets of a lock-out to a settings file that is not the package's.
-pub fn save_in(file: &Path, data_dir: &Path) -> Result<()> {
-    let mut settings = Settings::load(file, Syntax::Plain)?;
-    if update_settings(&mut settings, data_dir)? { settings.save(file) } else { Ok(()) }
+/// Writes the secrets of a lock-out to a settings file that is not the package's, and returns its settings.
+pub fn save_in(file: &Path, data_dir: &Path) -> Result<Settings> {
+    save(Settings::load(file, Syntax::Plain)?, file, data_dir)
+}
+
+/// Fails if the settings name a secret file, which a lock-out does not change.
+pub fn ensure_no_secret_file(settings: &Settings) -> Result<()> {
+    for name in ["CLUSTER_KEY_FILE", "API_TOKEN_FILE"] {
+        ensure!(settings.get(name).is_none(), "the file of {name} was not changed");
+    }
+    Ok(())
+}
+
+pub(crate) fn save(mut settings: Settings, file: &Path, data_dir: &Path) -> Result<Settings> {
+    if update_settings(&mut settings, data_dir)? {
+        settings.save(file)?;
+    }
+    Ok(settings)
 }
 
 /// Replaces the secrets that a finished lock-out has ended, and returns whether there was one. Secret files are left to

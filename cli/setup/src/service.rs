@@ -24,7 +24,7 @@ use kepler_types::lock_out::SETTINGS_FILE_VARIABLE;
 
 pub use self::access::SettingPath;
 use self::access::{Obstacle, UnitAccess};
-use super::lock_out::update_settings;
+use super::lock_out::{self, update_settings};
 use super::settings::{Port, Settings, Syntax, replace_private};
 
 const UNIT: &str = "kepler-node.service";
@@ -160,14 +160,11 @@ impl Service {
         Ok(settings)
     }
 
-    /// Writes the secrets of a lock-out to the settings file, where they outlast the data directory.
-    pub fn save_new_secrets(&self) -> Result<()> {
-        let mut settings = self.settings_in_file()?;
+    /// Writes the secrets of a lock-out to the settings file, where they outlast the data directory. Returns the settings.
+    pub fn save_new_secrets(&self) -> Result<Settings> {
+        let settings = self.settings_in_file()?;
         let data_dir = self.data_dir(&settings);
-        if update_settings(&mut settings, &data_dir)? {
-            settings.save(&self.settings_file())?;
-        }
-        Ok(())
+        lock_out::save(settings, &self.settings_file(), &data_dir)
     }
 
     fn settings_in_file(&self) -> Result<Settings> {

@@ -42,7 +42,7 @@ async fn ask(data_dir: &Path) -> Result<()> {
     } else if settings_source() == SettingsSource::SystemService {
         ask_systemd().await?
     } else {
-        bail!("this node has no settings file");
+        bail!("not all of them are in a settings file");
     };
     ensure!(answer.trim() == SAVED, "`kepler` says: {}", answer.trim());
     Ok(())

@@ -73,11 +73,22 @@ up 3 "INVITATION=$(at 1 invite)"
 eventually alive 3 at 3
 ok 'a machine that has left returns only with a new invitation'
 
-first_secrets=$(grep -E '^(CLUSTER_KEY|API_TOKEN)=' v2/kepler.env)
+first_secrets=$(grep -E '^(CLUSTER_KEY|API_TOKEN)=' v1/kepler.env)
+crash 2
+up 2 "$(grep ^API_TOKEN= v2/kepler.env)"
+eventually alive 3 at 1
 stolen=$(sed -n 's/^NODE_ID=//p' v3/kepler.env)
 DATA_DIR=$work/v1 HTTP_PORT=3001 eventually at 1 cluster lock-out "$stolen" --yes
-if grep -xF "$first_secrets" v{1,2}/kepler.env; then fail 'a volume still has a stolen secret'; fi
-ok 'a lock-out replaces the secrets in the volumes of running nodes'
+if grep -xF "$first_secrets" v1/kepler.env; then fail 'a volume still has a stolen secret'; fi
+if grep 'stolen secrets' n1.log; then fail 'a node warns although its secrets were saved'; fi
+ok 'a lock-out replaces the secrets in the volume of a running node'
+
+grep -q 'stolen secrets' n2.log || fail 'a stolen token stays in a variable, without a warning'
+for name in CLUSTER_KEY_FILE API_TOKEN_FILE; do
+  echo "$name=/run/secret" >other.env
+  KEPLER_SETTINGS_FILE=other.env DATA_DIR=v1 refuses "$name was not changed" kepler service save-secrets
+done
+ok 'secrets in variables and secret files are not reported as saved'
 
 up 4 NODE_ID=plain "CLUSTER_KEY=$(kepler key generate)" "API_TOKEN=$api_token"
 eventually alive 1 admin kepler --url http://127.0.0.1:3004

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use anyhow::Result;
-use kepler_setup::lock_out::{SAVED, save_in_named_file};
+use kepler_setup::lock_out::{SAVED, ensure_no_secret_file, save_in_named_file};
 use kepler_setup::service::Service;
 
 use super::save_new_secrets;
@@ -25,9 +25,11 @@ pub fn run(hook: UnitHook) -> Result<()> {
             Ok(())
         }
         UnitHook::SaveSecrets => {
-            if !save_in_named_file()? {
-                Service::packaged()?.save_new_secrets()?;
-            }
+            let settings = match save_in_named_file()? {
+                Some(settings) => settings,
+                None => Service::packaged()?.save_new_secrets()?,
+            };
+            ensure_no_secret_file(&settings)?;
             Ok(writeln!(std::io::stdout(), "{SAVED}")?)
         }
     }

@@ -44,7 +44,9 @@ pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
         }
     }
     let mut command = node_command(saved.as_ref());
-    if let Some(volume) = volume.filter(|_| saved.is_some()) {
+    // The node warns after a lock-out unless it has a file for its secrets.
+    let has_secrets_in_file = saved.is_some() && !is_overridden("CLUSTER_KEY") && !is_overridden("API_TOKEN");
+    if let Some(volume) = volume.filter(|_| has_secrets_in_file) {
         command.env(SETTINGS_FILE_VARIABLE, volume.settings_file());
     }
     if wants_new_cluster() {
