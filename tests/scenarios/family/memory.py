@@ -344,7 +344,8 @@ def users(_):
 
 @scenario
 def invitations(_):
-    admin("POST /v1/invitations", {})
+    # A revocation rewrites every unexpired invitation, and a node keeps its vote on each such write for ten minutes.
+    admin("POST /v1/invitations", {"expires_in_secs": 1})
     admin("DELETE /v1/invitations")
 
 
