@@ -68,8 +68,6 @@ pub(crate) struct Collector {
     endings: Option<Name>,
     /// The cursor of the scan over awaited versions.
     awaited: Vec<u8>,
-    /// Whether a folder job was unfinished when this step began.
-    has_folder_job: bool,
     next: Instant,
 }
 
@@ -83,7 +81,6 @@ impl Collector {
             names: None,
             endings: None,
             awaited: Vec::new(),
-            has_folder_job: false,
             next: now + INTERVAL,
         }
     }
@@ -226,12 +223,15 @@ impl Catalog {
             return Ok(());
         }
         self.ask_outdated_members(step.now);
-        self.collect.has_folder_job = relocation::has_folder_job(&*step.storage)?;
         let stubs = step.storage.stubs_after(self.collect.cursor.as_ref(), BATCH)?;
+        let has_folder_job = !stubs.is_empty() && relocation::has_folder_job(&*step.storage)?;
         self.collect.cursor = None;
         if stubs.len() == BATCH {
             self.collect.cursor = stubs.last().map(|stub| stub.dot);
-            self.hurry_collection(step.now + BETWEEN_BATCHES);
+            // What stays for the job would be read again and again.
+            if !has_folder_job {
+                self.hurry_collection(step.now + BETWEEN_BATCHES);
+            }
         }
         for stub in stubs {
             if !self.is_seen_by_all(&stub.dot) || !stub.by.is_none_or(|by| self.is_seen_by_all(&by)) {
@@ -242,7 +242,7 @@ impl Catalog {
                 && survivor.published
                 && survivor.version.is_tombstone()
             {
-                if self.is_still_needed(step, &survivor.version.name)? {
+                if self.is_still_needed(step, &survivor.version.name, has_folder_job)? {
                     continue;
                 }
                 step.storage.remove_survivor(&by)?;
@@ -271,11 +271,9 @@ impl Catalog {
         }
     }
 
-    /// Takes the next batch early, unless a member is away or a folder job runs. What stays for them would be read again and
-    /// again.
+    /// Takes the next batch early, unless a member is away: all that it has missed stays, and would be read again and again.
     fn hurry_collection(&mut self, at: Instant) {
-        if !self.collect.has_folder_job && self.collect.members.keys().all(|member| self.is_reachable(member))
-        {
+        if self.collect.members.keys().all(|member| self.is_reachable(member)) {
             self.collect.next = at;
         }
     }
@@ -319,8 +317,9 @@ impl Catalog {
     fn collect_tombstones(&mut self, step: &mut Step<'_>) -> Result<()> {
         let names = step.storage.deleted_names(self.collect.names.as_ref(), NAMES)?;
         self.collect.names = names.last().filter(|_| names.len() == NAMES).cloned();
+        let has_folder_job = !names.is_empty() && relocation::has_folder_job(&*step.storage)?;
         for name in &names {
-            if self.is_still_needed(step, name)? {
+            if self.is_still_needed(step, name, has_folder_job)? {
                 continue;
             }
             for survivor in step.storage.survivors(name)? {
@@ -339,8 +338,8 @@ impl Catalog {
     }
 
     /// Whether the tombstones of a name have to stay, although all have seen them.
-    fn is_still_needed(&self, step: &Step<'_>, name: &Name) -> Result<bool> {
-        if self.collect.has_folder_job && !name.is_system() {
+    fn is_still_needed(&self, step: &Step<'_>, name: &Name, has_folder_job: bool) -> Result<bool> {
+        if has_folder_job && !name.is_system() {
             return Ok(true);
         }
         // A member that has not seen an earlier end would find the name empty, and take that for a lost row.
