@@ -48,6 +48,8 @@ echo CHANGED >files/changed
 rm files/deleted
 mc cp --quiet files/changed old/uploads/ >/dev/null
 mc rm old/uploads/deleted
+# Listings have whole seconds, so `mc diff` takes a copy from the second of the change for outdated.
+sleep 1
 follow 'Copy the data'
 [ -z "$(mc diff old/uploads new/uploads)" ]
 mc mirror --quiet new/uploads copied >/dev/null
