@@ -495,13 +495,15 @@ impl Cluster {
             }
             let mut rosters = BTreeSet::new();
             for node in &running {
-                let Ok(seen) = node.json::<api::Cluster>("/v1/cluster").await else { return false };
-                let alive = seen.members.iter().filter(|member| member.status == api::Status::Alive);
-                let alive: BTreeSet<&str> = alive.map(|member| member.id.as_str()).collect();
+                // The oldest programs of the upgrade tests lack fields of `api::Cluster`.
+                let Ok(seen) = node.json::<serde_json::Value>("/v1/cluster").await else { return false };
+                let members = seen["members"].as_array().into_iter().flatten();
+                let alive = members.filter(|member| member["status"] == "alive");
+                let alive: BTreeSet<&str> = alive.filter_map(|member| member["id"].as_str()).collect();
                 if running.iter().any(|other| !alive.contains(other.id.as_str())) {
                     return false;
                 }
-                rosters.insert(seen.roster.as_ref().map(|roster| roster.number));
+                rosters.insert(seen["roster"]["number"].as_u64());
             }
             rosters.len() <= 1
         });
