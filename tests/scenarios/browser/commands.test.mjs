@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, BIN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
-import { inspectIfFull } from '../../harness/browser/inspect.mjs';
+import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { Machine } from '../../harness/browser/machine.mjs';
 import { confirm, fill, press } from '../../harness/browser/owner.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
@@ -80,7 +80,7 @@ test("the owner's snippets work with a key from the Access page", async () => {
 	const values = { ID: id, SECRET: secret, TOKEN: `${id}.${secret}` };
 	const snippet = async (title) => (await textUnder(page, title)).replace(/\b(ID|SECRET|TOKEN)\b/g, (word) => values[word]);
 	await page.getByText('Ready to paste').evaluate((intro) => intro.scrollIntoView({ block: 'center' }));
-	await inspectIfFull(page, 'commands-snippets');
+	await inspect(page, 'commands-snippets');
 	writeFileSync(join(home, 'photo.jpg'), 'a photo');
 	writeFileSync(join(home, '.curlrc'), 'fail');
 	for (const title of ['curl', 'kepler', 'S3 clients']) await shell(home, await snippet(title), path);

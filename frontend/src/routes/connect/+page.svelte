@@ -59,7 +59,7 @@
 		margin: 12px 16px 16px;
 		padding: 12px 14px;
 		white-space: pre-wrap;
-		overflow-wrap: break-word;
+		overflow-wrap: anywhere;
 		border-radius: var(--radius-small);
 		background: var(--sunken);
 		font-size: 0.89rem;
