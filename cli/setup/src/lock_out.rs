@@ -2,12 +2,15 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use kepler_protocol::typed;
 use kepler_types::lock_out::{FILE, LockOutState, Round};
 pub use kepler_types::lock_out::{SAVED, SETTINGS_FILE_VARIABLE};
 
 use crate::settings::{Settings, Syntax};
+
+/// The variable in which `kepler run` names a secret that the environment sets in place of the settings file.
+pub const OVERRIDDEN_SECRET_VARIABLE: &str = "KEPLER_OVERRIDDEN_SECRET";
 
 /// The API token of the latest lock-out, unless `configured` is a later one.
 pub fn api_token(data_dir: &Path, configured: Option<String>) -> Option<String> {
@@ -31,8 +34,11 @@ pub fn save_in(file: &Path, data_dir: &Path) -> Result<Settings> {
     save(Settings::load(file, Syntax::Plain)?, file, data_dir)
 }
 
-/// Fails if the settings name a secret file, which a lock-out does not change.
-pub fn ensure_no_secret_file(settings: &Settings) -> Result<()> {
+/// Fails if a secret comes from the environment or from a secret file, which a lock-out does not change.
+pub fn ensure_holds_secrets(settings: &Settings) -> Result<()> {
+    if let Ok(name) = std::env::var(OVERRIDDEN_SECRET_VARIABLE) {
+        bail!("{name} is set in the environment, and was not changed");
+    }
     for name in ["CLUSTER_KEY_FILE", "API_TOKEN_FILE"] {
         ensure!(settings.get(name).is_none(), "the file of {name} was not changed");
     }

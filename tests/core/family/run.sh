@@ -79,9 +79,9 @@ up 2 "$(grep ^API_TOKEN= v2/kepler.env)"
 eventually alive 3 at 1
 stolen=$(sed -n 's/^NODE_ID=//p' v3/kepler.env)
 DATA_DIR=$work/v1 HTTP_PORT=3001 eventually at 1 cluster lock-out "$stolen" --yes
-if grep -xF "$first_secrets" v1/kepler.env; then fail 'a volume still has a stolen secret'; fi
+if grep -xF "$first_secrets" v{1,2}/kepler.env; then fail 'a volume still has a stolen secret'; fi
 if grep 'stolen secrets' n1.log; then fail 'a node warns although its secrets were saved'; fi
-ok 'a lock-out replaces the secrets in the volume of a running node'
+ok 'a lock-out replaces the secrets in the volumes of running nodes'
 
 grep -q 'stolen secrets' n2.log || fail 'a stolen token stays in a variable, without a warning'
 for name in CLUSTER_KEY_FILE API_TOKEN_FILE; do

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use anyhow::Result;
-use kepler_setup::lock_out::{SAVED, ensure_no_secret_file, save_in_named_file};
+use kepler_setup::lock_out::{SAVED, ensure_holds_secrets, save_in_named_file};
 use kepler_setup::service::Service;
 
 use super::save_new_secrets;
@@ -29,7 +29,7 @@ pub fn run(hook: UnitHook) -> Result<()> {
                 Some(settings) => settings,
                 None => Service::packaged()?.save_new_secrets()?,
             };
-            ensure_no_secret_file(&settings)?;
+            ensure_holds_secrets(&settings)?;
             Ok(writeln!(std::io::stdout(), "{SAVED}")?)
         }
     }

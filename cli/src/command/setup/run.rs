@@ -13,7 +13,7 @@ use kepler_protocol::node_id::NodeId;
 use kepler_requests::Failure;
 use kepler_requests::login::LoginOptions;
 use kepler_setup::draft::offer;
-use kepler_setup::lock_out::{SETTINGS_FILE_VARIABLE, save_in};
+use kepler_setup::lock_out::{OVERRIDDEN_SECRET_VARIABLE, SETTINGS_FILE_VARIABLE, save_in};
 use kepler_setup::redeem::redeem;
 use kepler_setup::service::{holds_node, node_program};
 use kepler_setup::settings::Settings;
@@ -44,10 +44,11 @@ pub fn run(output: &Output, given: LoginOptions) -> Result<()> {
         }
     }
     let mut command = node_command(saved.as_ref());
-    // The node warns after a lock-out unless it has a file for its secrets.
-    let has_secrets_in_file = saved.is_some() && !is_overridden("CLUSTER_KEY") && !is_overridden("API_TOKEN");
-    if let Some(volume) = volume.filter(|_| has_secrets_in_file) {
+    if let Some(volume) = volume.filter(|_| saved.is_some()) {
         command.env(SETTINGS_FILE_VARIABLE, volume.settings_file());
+        if let Some(name) = ["CLUSTER_KEY", "API_TOKEN"].into_iter().find(|name| is_overridden(name)) {
+            command.env(OVERRIDDEN_SECRET_VARIABLE, name);
+        }
     }
     if wants_new_cluster() {
         // The node knows only this spelling.
