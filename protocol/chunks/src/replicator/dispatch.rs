@@ -190,6 +190,7 @@ impl Replicator {
         if holds.contains(&Holds::Lacks) && !stays_blank {
             // The peer will send the missing chunks.
             self.rounds.progress();
+            self.rounds.expects_chunks = true;
         }
         let of = |(item, holds): (&Item, Holds)| match holds {
             Holds::Lacks if !self.rings.is_mine(&item.chunk) => Holds::NotMine,

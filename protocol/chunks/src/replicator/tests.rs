@@ -31,6 +31,29 @@ fn who_takes_up_a_full_list_answers_peers_by_what_it_counted_last() {
     assert_eq!(rounds.compare(later, 1, &peer, &compare), Answer::Later, "it counts anew");
 }
 
+/// Against a count from before the repair, every range would differ, and the peer would read its whole disk.
+#[test]
+fn a_node_that_was_sent_chunks_counts_again_before_it_compares() {
+    let peer = "peer".parse().unwrap();
+    let mut rounds = Rounds::new(Instant::ZERO, 600 * SECOND, Limits::default().listed_at_once);
+    let mut theirs = Summary::default();
+    theirs.add(&chunk(1), 0);
+    let range = Range { prefix: Prefix::ROOT, fingerprint: theirs.fingerprint(Prefix::ROOT) };
+    let compare = Compare { ranges: vec![range] };
+    let differs = Answer::Differ(vec![Prefix::ROOT]);
+    let at = |seconds: u32| Instant::ZERO + seconds * SECOND;
+    let count = |rounds: &mut Rounds, now| {
+        assert!(rounds.begin(now, 1));
+        rounds.end(now, 1, false, std::iter::empty());
+    };
+    count(&mut rounds, at(0));
+    rounds.expects_chunks = true;
+    assert_eq!(rounds.compare(at(1), 1, &peer, &compare), differs, "the count is fresh");
+    assert_eq!(rounds.compare(at(10), 1, &peer, &compare), Answer::Later);
+    count(&mut rounds, at(10));
+    assert_eq!(rounds.compare(at(20), 1, &peer, &compare), differs, "nothing was sent since");
+}
+
 /// An owner that lost the last replica reports the chunk for as long as it stays lost.
 #[test]
 fn a_chunk_that_nobody_has_is_missing_until_it_is_here_or_nothing_refers_to_it() {

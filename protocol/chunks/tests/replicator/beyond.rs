@@ -233,7 +233,7 @@ mod scenarios {
     /// An overloaded node answers late or never. Its known missing replicas are still counted and sent.
     #[test]
     fn what_a_busy_node_lacks_is_not_forgotten_while_it_does_not_answer() {
-        for seed in seeds(3, 1) {
+        for seed in seeds(20, 1) {
             assert_eq!(refill_all(seed, 10, 5 * PERCENT, &[2]), Ok(()), "seed {seed}");
         }
     }

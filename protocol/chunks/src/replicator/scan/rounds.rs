@@ -117,6 +117,8 @@ pub(crate) struct Rounds {
     undone: bool,
     /// Whether a receiver had no room since the last round began. The next round then does not reset the backoff.
     pub(crate) lacked_room: bool,
+    /// Whether a peer has found chunks lacking here since the last round began. Their arrival makes the count stale.
+    pub(crate) expects_chunks: bool,
     /// Whether this round may have overlooked missing replicas.
     unsure: bool,
     /// Since when a complete round is outstanding; `None` once one has succeeded after the last change of the rings.
@@ -248,6 +250,7 @@ impl Rounds {
             self.last = now;
             self.undone |= std::mem::take(&mut self.lacked_room);
             self.is_urgent = false;
+            self.expects_chunks = false;
             self.differing.clear();
             self.missed.clear();
             (self.ended, self.unsure) = (false, false);
@@ -449,7 +452,8 @@ impl Rounds {
         // If the count is stale, counting again is cheaper than listing all that has arrived since. A peer without chunks has
         // a blank disk, and must not wait for the interval.
         let blank = compare.ranges.iter().any(|r| r.prefix == Prefix::ROOT && r.fingerprint.count == 0);
-        let old = now.since(counted.at) >= if blank { BACKOFF } else { self.interval / 4 };
+        let lifetime = if blank || self.expects_chunks { BACKOFF } else { self.interval / 4 };
+        let old = now.since(counted.at) >= lifetime;
         let counts_soon = !self.held && (self.is_idle() || self.is_reading());
         if prefixes.contains(&Prefix::ROOT) && old && counts_soon {
             self.schedule_by(now);
