@@ -40,6 +40,8 @@ pub struct MemoryStorage {
     closed: BTreeSet<Dot>,
     past: BTreeMap<Dot, PastVersion>,
     names: BTreeMap<Name, Dots>,
+    /// The tombstones among each name's survivors. Collection asks for them often, and must not read all names.
+    tombstones: BTreeMap<Name, BTreeSet<Dot>>,
     seen: BTreeMap<Origin, SeenSet>,
     records: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
     /// What undoes the open transaction, the last change last.
@@ -154,9 +156,18 @@ impl MemoryStorage {
         self.unpublished.remove(&dot);
         if let Some(old) = &old {
             self.forget(&old.version.name, |dots| dots.survivors.remove(&dot));
+            if let Some(dots) = self.tombstones.get_mut(&old.version.name)
+                && dots.remove(&dot)
+                && dots.is_empty()
+            {
+                self.tombstones.remove(&old.version.name);
+            }
         }
         if let Some(new) = new {
             self.names.entry(new.version.name.clone()).or_default().survivors.insert(dot);
+            if new.version.is_tombstone() {
+                self.tombstones.entry(new.version.name.clone()).or_default().insert(dot);
+            }
             if !new.published {
                 self.unpublished.insert(dot);
             }
@@ -301,9 +312,7 @@ impl Storage for MemoryStorage {
     }
 
     fn deleted_names(&self, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-        let is_tombstone = |dot: &Dot| self.survivors[dot].version.is_tombstone();
-        let names = self.names.range::<Name, _>(after(cursor));
-        let deleted = names.filter(|(_, dots)| dots.survivors.iter().any(is_tombstone));
+        let deleted = self.tombstones.range::<Name, _>(after(cursor));
         Ok(self.read(deleted.take(limit).map(|(name, _)| name.clone())))
     }
 
