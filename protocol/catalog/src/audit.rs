@@ -77,13 +77,15 @@ struct Round {
 #[derive(Debug)]
 pub(crate) struct Auditor {
     pace: Pace<Name>,
+    /// The name after which the last window began.
+    window_after: Option<Name>,
     round: Option<Round>,
     pub passes: u64,
 }
 
 impl Auditor {
     pub fn open(step: &Step<'_>, config: &Config) -> Result<Self> {
-        Ok(Self { pace: Pace::open(b"audit", step, config)?, round: None, passes: 0 })
+        Ok(Self { pace: Pace::open(b"audit", step, config)?, window_after: None, round: None, passes: 0 })
     }
 
     /// Ends the round, and ignores its responses.
@@ -152,6 +154,7 @@ impl Catalog {
         let is_last = names.len() < WINDOW;
         let salt = self.rng.u64(..);
         let mut after = self.audit.pace.after().cloned();
+        self.audit.window_after.clone_from(&after);
         let mut ranges = Vec::new();
         let mut spans = Vec::new();
         let mut pieces: Vec<&[Name]> = names.chunks(names.len().div_ceil(MAX_RANGES).max(1)).collect();
@@ -318,6 +321,7 @@ impl Catalog {
             return Ok(());
         };
         let members = step.electorate.members.len();
+        let was_full = round.doubts.len() >= MAX_DOUBTS;
         let mut repaired = 0;
         for (dot, doubt) in round.doubts {
             match doubt.lost {
@@ -337,6 +341,10 @@ impl Catalog {
             }
         }
         if repaired > 0 {
+            // The window may lack more rows than one round restores. They must not wait for a whole pass.
+            if was_full {
+                self.audit.pace.rewind(self.audit.window_after.clone());
+            }
             self.audit.pace.hurry(step.now);
             self.events.push_back(Event::Repaired(repaired));
         }

@@ -110,9 +110,9 @@ impl<K: Encode<()> + for<'b> Decode<'b, ()>> Pace<K> {
         if windows.is_multiple_of(STORE_EVERY_WINDOWS) { self.store(step) } else { Ok(()) }
     }
 
-    /// The last window was compared only up to `last`.
-    pub fn rewind(&mut self, last: K) {
-        self.progress.after = Some(last);
+    /// The last window is finished only up to `last`. With `None`, the pass begins again.
+    pub fn rewind(&mut self, last: Option<K>) {
+        self.progress.after = last;
     }
 
     /// Damage was found, and there may be more: this rest and the next are left out.

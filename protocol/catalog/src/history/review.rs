@@ -157,7 +157,7 @@ impl Catalog {
 
     fn repair_window(&mut self, step: &mut Step<'_>, round: Round) -> Result<()> {
         let Round { question: Review { after, until, .. }, differing, theirs, cut, .. } = round;
-        if let Some(cut) = cut {
+        if cut.is_some() {
             self.review.pace.rewind(cut);
         }
         let until = cut.or(until);

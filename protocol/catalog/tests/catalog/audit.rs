@@ -10,7 +10,7 @@ use kepler_testkit::effort::seeds;
 use kepler_types::durability::Durability;
 use kepler_types::version::{Context, Dot, Version};
 
-use super::exchange::{alone, cost, merge};
+use super::exchange::{alone, cost_within, merge};
 use super::net::Net;
 
 pub(super) fn held(net: &Net, node: usize) -> BTreeSet<Dot> {
@@ -139,17 +139,20 @@ fn figures(names: u64) {
     assert_eq!(held(&net, 1).len(), all.len());
     let mut blank = Net::new(10, 2, 2);
     merge(&mut blank, 0, versions());
-    let (bytes, requests) = cost(&mut blank);
-    println!("{names} names exchanged to a blank node: {bytes} bytes in {requests} requests");
+    let start = blank.now;
+    let (bytes, requests) = cost_within(&mut blank, Duration::from_secs(names / 1_000));
+    let time = blank.now.since(start);
+    println!("{names} names exchanged to a blank node: {bytes} bytes in {requests} requests and {time:?}");
 }
 
+/// One round restores only a small share of so many rows.
 #[test]
 fn fingerprints_cost_little_where_little_differs() {
-    figures(5_000);
+    figures(20_000);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes and gigabytes"]
 fn fingerprints_of_a_million_names() {
     figures(1_000_000);
 }

@@ -35,9 +35,14 @@ pub(super) fn merge(net: &mut Net, node: usize, versions: impl IntoIterator<Item
 
 /// Runs until both have seen the same; returns the bytes and requests that it took.
 pub(super) fn cost(net: &mut Net) -> (usize, u64) {
-    let (bytes, sent) = (net.bytes, net.sent);
+    cost_within(net, Duration::from_secs(20))
+}
+
+/// The same for an exchange that may take up to `most`.
+pub(super) fn cost_within(net: &mut Net, most: Duration) -> (usize, u64) {
+    let (bytes, sent, end) = (net.bytes, net.sent, net.now + most);
     let digest = |net: &Net, node: usize| net.nodes[node].catalog.as_ref().unwrap().seen_digest();
-    for _ in 0..400 {
+    while net.now < end {
         if digest(net, 0) == digest(net, 1) {
             return (net.bytes - bytes, net.sent - sent);
         }
