@@ -178,7 +178,7 @@ fn at_1000_nodes_nobody_dies_of_lost_datagrams() {
 }
 
 #[test]
-#[ignore = "takes an hour"]
+#[ignore = "takes minutes"]
 fn nobody_dies_of_lost_datagrams_in_24_hours() {
     lossy(1, 50, 0.05, secs(24 * 3_600));
 }
