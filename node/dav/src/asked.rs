@@ -5,6 +5,7 @@ use dav_server::fs::FsError;
 use kepler_http::routes::{DRIVE, is_drive};
 use kepler_records::lock::is_within;
 use kepler_types::access::Right;
+use kepler_types::name::Name;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_encode};
 use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
@@ -63,6 +64,7 @@ fn lenient_uri(sent: &[u8]) -> Result<Uri, StatusCode> {
 pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
     head.uri = lenient_uri(head.uri.path().as_bytes())?;
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
+    explain_invalid_name(tree, &from);
     conditions::check(&mut head.headers)?;
     if conditions::has_date(&head.headers)
         && let Some(StoreItem::File(version)) = look(tree, &from, head.uri.path()).await?
@@ -88,6 +90,7 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         if to.is_empty() || is_within(&to, &from) || is_within(&from, &to) {
             return Err(StatusCode::FORBIDDEN);
         }
+        explain_invalid_name(tree, &to);
         let source = look(tree, &from, head.uri.path()).await?;
         let is_folder = matches!(source, Some(StoreItem::Folder(_)));
         depth::check(head.method.as_str(), is_folder, &mut head.headers)?;
@@ -122,6 +125,15 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     Ok(head)
 }
 
+/// Gives the 403 for a place that cannot be a name its reason. The top of the drive has no name.
+fn explain_invalid_name(tree: &Tree, place: &str) {
+    if !place.is_empty()
+        && let Err(error) = place.parse::<Name>()
+    {
+        tree.trouble.explain(error.to_string());
+    }
+}
+
 /// Fails unless the caller may delete this folder with all that is in it.
 async fn check_deletable(tree: &Tree, path: &str) -> Result<(), StatusCode> {
     let folder = format!("{path}/").parse().map_err(|_| StatusCode::FORBIDDEN)?;
@@ -136,6 +148,7 @@ async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<StoreIte
     match tree.find(place, address.ends_with('/')).await {
         Ok(found) => Ok(Some(found)),
         Err(FsError::NotFound) => Ok(None),
+        Err(FsError::Forbidden) => Err(StatusCode::FORBIDDEN),
         Err(_) => Err(StatusCode::SERVICE_UNAVAILABLE),
     }
 }

@@ -285,6 +285,28 @@ async fn no_damaged_condition_is_ignored() {
     assert_eq!(gateway.get("/dav/a").await.body, b"kept");
 }
 
+/// A client would repeat the request after a 503.
+#[tokio::test]
+async fn an_invalid_name_is_refused_with_its_reason() {
+    let gateway = Gateway::start(Config::default()).await;
+    reset(&gateway).await;
+    for (name, reason) in [("b%0c".to_owned(), "U+000C"), ("b".repeat(1_025), "1025 bytes")] {
+        let destination = format!("Destination: /dav/{name}");
+        for (request, header) in [
+            ("COPY /dav/a".to_owned(), destination.as_str()),
+            ("MOVE /dav/a".to_owned(), &destination),
+            (format!("MOVE /dav/{name}"), "Destination: /dav/b"),
+            (format!("DELETE /dav/{name}"), "Depth: infinity"),
+            (format!("GET /dav/{name}"), &format!("If-Modified-Since: {IN_2011}")),
+            (format!("PUT /dav/{name}"), "Content-Type: text/plain"),
+        ] {
+            let answer = ask(&gateway, &request, &[header], "").await;
+            assert!(answer.status == 403 && text(&answer).contains(reason), "{request}: {answer:?}");
+        }
+    }
+    assert_eq!(gateway.get("/dav/a").await.body, b"four");
+}
+
 #[tokio::test]
 async fn no_header_harms_the_gateway() {
     let gateway = Gateway::start(Config::default()).await;
