@@ -308,6 +308,15 @@ async fn an_invalid_name_is_refused_with_its_reason() {
 }
 
 #[tokio::test]
+async fn a_lock_for_no_time_is_granted_and_blocks_nothing() {
+    let gateway = Gateway::start(Config::default()).await;
+    reset(&gateway).await;
+    let locked = ask(&gateway, "LOCK /dav/a", &["Timeout: Second-0"], LOCK).await;
+    assert!(locked.status == 200 && text(&locked).contains("Second-0"), "{locked:?}");
+    assert_eq!(gateway.put("/dav/a", "new").await.status, 204);
+}
+
+#[tokio::test]
 async fn no_header_harms_the_gateway() {
     let gateway = Gateway::start(Config::default()).await;
     reset(&gateway).await;

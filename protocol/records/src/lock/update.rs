@@ -84,6 +84,8 @@ pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<Ed
             for pending in edits.iter_mut().filter(|pending| !pending.is_settled) {
                 pending.result = apply(&mut table, &pending.edit);
             }
+            // A new lock that has already ended would be missing from every read, and be written again and again.
+            table.0.retain(|lock| lock.ends > wall);
             if table == before && conflicts.is_empty() {
                 break;
             }
