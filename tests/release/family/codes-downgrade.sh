@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Release 0.4.0 knows no second factor, and signs in no user who has one. KEPLER_BEFORE_SECOND_FACTOR may name its node.
 set -euo pipefail
-# It is built before the test loses its network.
+# The test runner allows no network, so `FULL=1 tests/tools/install` fetches the crates of that release.
 if [ -z "${KEPLER_BEFORE_SECOND_FACTOR:-}" ]; then
   checkout=$(git -C "$(dirname "$0")" rev-parse --show-toplevel)
   previous=$checkout/target/previous/b94c1461

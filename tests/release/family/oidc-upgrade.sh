@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A provider cannot be set while a member runs 0.5.0, and its records do that release no harm. KEPLER_BEFORE_OIDC may name its node.
 set -euo pipefail
-# It is built before the test loses its network.
+# The test runner allows no network, so `FULL=1 tests/tools/install` fetches the crates of that release.
 if [ -z "${KEPLER_BEFORE_OIDC:-}" ]; then
   checkout=$(git -C "$(dirname "$0")" rev-parse --show-toplevel)
   previous=$checkout/target/previous/bbb02205
