@@ -409,7 +409,8 @@ impl Catalog {
         // from an older copy.
         for ours in survivors {
             let dot = ours.version.dot;
-            let superseded = current.theirs.contains(&dot) || ended.contains(&dot);
+            // A later part may have its stub, and with that the target of its move.
+            let superseded = ended.contains(&dot) || part.last && current.theirs.contains(&dot);
             if superseded && !part.holds.contains(&dot) && !is_lost_there(step.electorate, &ours, &part.holds)
             {
                 self.knowledge.drop_superseded(step.storage, &part.name, dot)?;

@@ -35,6 +35,7 @@
 //! | `merge` | merging a version from any source, and the invariant of survivors |
 //! | [`database_copy`] | merging a later copy of this node's database into a restored one |
 //! | [`relocation`] | moving a file to another name |
+//! | `move_targets` | the moved files that travel with the rows of their old names |
 //! | [`deferred`] | versions whose references this node must add to its own chunks |
 //! | `tombstones` | superseded tombstones, kept until every member has seen them |
 //! | [`history`] | past versions; `history::changes` creates, adopts and ends them |
@@ -77,6 +78,7 @@ mod drive;
 mod exchange;
 mod fence;
 mod merge;
+mod move_targets;
 mod operation;
 mod pace;
 mod publish;

@@ -317,6 +317,7 @@ impl Catalog {
 
     /// Merges one name of an exchange page, and returns its survivors.
     pub(crate) fn learn_part(&mut self, storage: &mut dyn Storage, part: &NamePart) -> Result<Vec<Survivor>> {
+        self.learn_all(storage, part.targets.as_deref().unwrap_or_default())?;
         let was_empty = storage.survivors(&part.name)?.is_empty();
         let mut new = Vec::new();
         for version in part.versions.iter().filter(|version| version.name == part.name) {

@@ -86,7 +86,7 @@ pub struct ReadRequest {
     /// The sender's survivors, which the response need not include.
     #[n(2)]
     pub known: Vec<Dot>,
-    /// Survivors that the replica was found to lack: read repair.
+    /// Read repair: the survivors that the replica was found to lack, and the targets of the moves among them.
     #[n(3)]
     pub offers: Vec<Version>,
 }
@@ -264,6 +264,9 @@ pub struct Survivors {
     /// The dots that the requester listed and that are superseded here.
     #[n(2)]
     pub superseded: Vec<Dot>,
+    /// The files that were moved away, under their new names. Releases before 0.6.0 neither send nor read them.
+    #[n(3)]
+    pub targets: Option<Vec<Version>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -395,7 +398,9 @@ impl Response {
     /// Validates a decoded response.
     pub fn checked(mut self) -> Result<Self, &'static str> {
         let plausible = match &mut self {
-            Self::Read(answer) | Self::Gone(answer) => answer.versions.iter().all(is_plausible),
+            Self::Read(answer) | Self::Gone(answer) => {
+                answer.versions.iter().chain(answer.targets.iter().flatten()).all(is_plausible)
+            }
             Self::Recalled(recalled) => recalled.names.iter().all(NamePart::is_plausible),
             Self::Compared(compared) => {
                 compared.seen = normal(&compared.seen).ok_or("implausible seen")?;

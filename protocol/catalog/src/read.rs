@@ -17,7 +17,7 @@ use crate::merge::{is_accounted_for, is_lost_there, only_published, published, v
 use crate::message::{ReadRequest, Request, Response, Survivors, cut_to_size};
 use crate::operation::{Answer, Goal, Operation, Progress, Stage, Tally};
 use crate::storage::{Result, Survivor};
-use crate::{Catalog, Event, Step};
+use crate::{Catalog, Event, Step, move_targets};
 
 /// The consecutive failures after which a replica counts as unreachable.
 const HOPELESS: u32 = 3;
@@ -42,7 +42,7 @@ impl Catalog {
             return Ok(None);
         }
         let lacking = |v: &Version| answer.is_some_and(|a| !a.holds.contains(&v.dot));
-        let offers = cut_to_size(ours.into_iter().filter(lacking));
+        let offers = cut_to_size(move_targets::interleave(&*step.storage, ours.into_iter().filter(lacking))?);
         Ok(Some(Request::Read(ReadRequest { roster, name: op.name.clone(), known, offers })))
     }
 
@@ -80,6 +80,7 @@ impl Catalog {
         name: &Name,
         found: &Survivors,
     ) -> Result<()> {
+        self.learn_all(step.storage, found.targets.as_deref().unwrap_or_default())?;
         for version in found.versions.iter().filter(|v| v.name == *name) {
             self.learn(step.storage, version)?;
         }
@@ -246,13 +247,21 @@ impl Catalog {
         let ours = published(&*step.storage, name)?;
         let holds: Vec<Dot> = ours.iter().map(|v| v.dot).collect();
         let mut superseded = Vec::new();
+        let mut sent = Vec::new();
         for dot in known.iter().filter(|dot| !holds.contains(dot)) {
-            if self.knowledge.contains(dot) || step.storage.stub(dot)?.is_some() {
+            let stub = step.storage.stub(dot)?;
+            if self.knowledge.contains(dot) || stub.is_some() {
                 superseded.push(*dot);
             }
+            if let Some(stub) = stub {
+                sent.extend(move_targets::of_stub(&*step.storage, &stub)?);
+            }
         }
-        let versions = cut_to_size(ours.into_iter().filter(|v| !known.contains(&v.dot)));
-        Ok(Survivors { holds, versions, superseded })
+        let unknown = ours.into_iter().filter(|v| !known.contains(&v.dot));
+        sent.extend(move_targets::interleave(&*step.storage, unknown)?);
+        let (versions, targets): (Vec<Version>, Vec<Version>) =
+            cut_to_size(sent).into_iter().partition(|v| v.name == *name);
+        Ok(Survivors { holds, versions, superseded, targets: (!targets.is_empty()).then_some(targets) })
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use kepler_types::identity::DatabaseId;
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
-use kepler_types::version::{Dot, Origin};
+use kepler_types::version::{Dot, Origin, Version};
 
 use super::search::{MissedNames, Search};
 use crate::census::{Bucket, Census, Fingerprint, SPLIT};
@@ -25,7 +25,7 @@ use crate::message::{
 };
 use crate::seen::{Seen, SeenSet};
 use crate::storage::{Result, Stub};
-use crate::{Catalog, Step, tombstones};
+use crate::{Catalog, Step, move_targets, tombstones};
 
 /// A bucket with at most this many origins is listed, not split.
 const LISTED: u64 = 16;
@@ -232,6 +232,11 @@ impl Asker {
             None => !again,
         }
     }
+
+    /// Whether a move's target has to be added to `part`.
+    fn needs_target(&self, part: &NamePart, target: &Version) -> bool {
+        self.may_lack(&target.dot, false) && part.targets.iter().flatten().all(|sent| sent.dot != target.dot)
+    }
 }
 
 impl Catalog {
@@ -341,7 +346,9 @@ impl Catalog {
         let mut part = NamePart::new(name.clone(), holds, Vec::new());
         *room = room.saturating_sub(encoded_len(&part));
         for version in ours.into_iter().filter(|v| asker.may_lack(&v.dot, went_on.is_some())) {
-            let bytes = encoded_len(&version);
+            let target = move_targets::of_version(&*step.storage, &version)?;
+            let target = target.filter(|target| asker.needs_target(&part, target));
+            let bytes = encoded_len(&version) + target.as_ref().map_or(0, encoded_len);
             // One version always goes, so that a page always moves on.
             if bytes > *room && !(part.versions.is_empty() && *room > PAGE_BYTES / 2) {
                 part.last = false;
@@ -349,6 +356,9 @@ impl Catalog {
             }
             *room = room.saturating_sub(bytes);
             part.versions.push(version);
+            if let Some(target) = target {
+                part.targets.get_or_insert_default().push(target);
+            }
         }
         part.last = self.add_superseded(step, asker, &mut part, went_on.flatten(), room)?;
         Ok(part)
@@ -381,7 +391,15 @@ impl Catalog {
                 asker.theirs.contains(&dot) && successor.is_some_and(|by| asker.theirs.contains(&by));
             let past_version = if sends_past && !is_known { step.storage.past(&dot)? } else { None };
             let tombstone = if stub.is_some() { tombstones::superseded(&*step.storage, &dot)? } else { None };
+            let target = match &stub {
+                Some(stub) if successor.is_some_and(|by| asker.may_lack(&by, false)) => {
+                    move_targets::of_stub(&*step.storage, stub)?
+                }
+                _ => None,
+            };
+            let target = target.filter(|target| asker.needs_target(part, target));
             let bytes = stub.as_ref().map_or(0, encoded_len)
+                + target.as_ref().map_or(0, encoded_len)
                 + tombstone.as_ref().map_or(0, encoded_len)
                 + past_version.as_ref().map_or(0, encoded_len);
             if bytes > *room {
@@ -389,6 +407,9 @@ impl Catalog {
             }
             *room -= bytes;
             part.stubs.extend(stub);
+            if let Some(target) = target {
+                part.targets.get_or_insert_default().push(target);
+            }
             if let Some(tombstone) = tombstone {
                 part.tombstones.get_or_insert_default().push(tombstone);
             }

@@ -177,6 +177,9 @@ pub struct NamePart {
     /// The past versions that the receiver may lack, or whose end it may not know, by dot.
     #[n(6)]
     pub past: Option<Vec<PastVersion>>,
+    /// The files that were moved away, under their new names. Releases before 0.6.0 neither send nor read them.
+    #[n(7)]
+    pub targets: Option<Vec<Version>>,
 }
 
 /// A page of names.
@@ -212,7 +215,16 @@ impl Page {
 impl NamePart {
     /// A name's only part, without stubs.
     pub const fn new(name: Name, holds: Vec<Dot>, versions: Vec<Version>) -> Self {
-        Self { name, holds, versions, stubs: Vec::new(), last: true, tombstones: None, past: None }
+        Self {
+            name,
+            holds,
+            versions,
+            stubs: Vec::new(),
+            last: true,
+            tombstones: None,
+            past: None,
+            targets: None,
+        }
     }
 
     pub(super) fn is_plausible(&self) -> bool {
@@ -223,6 +235,7 @@ impl NamePart {
                 .flatten()
                 .all(|v| is_plausible(v) && v.name == self.name && v.is_tombstone())
             && self.past.iter().flatten().all(|r| is_plausible_past_version(r) && r.version.name == self.name)
+            && self.targets.iter().flatten().all(is_plausible)
             && self.stubs.iter().all(|s| is_drawn(&s.dot) && s.name.as_ref() == Some(&self.name))
     }
 }

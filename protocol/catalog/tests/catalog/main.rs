@@ -9,6 +9,7 @@ mod collection;
 mod exchange;
 mod history;
 mod merging;
+mod moves;
 mod net;
 mod planted;
 mod reservations;

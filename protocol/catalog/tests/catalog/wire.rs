@@ -122,6 +122,7 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         stubs: vec![stub],
         tombstones: None,
         past: None,
+        targets: None,
         last: true,
     };
     let page = Page {
@@ -134,8 +135,15 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
     };
     let names = vec![NamePart { past: Some(past_versions.clone()), ..part.clone() }];
     let history = Page { names, history: Some(true), ..page.clone() };
-    let survivors =
-        Survivors { holds: dots.clone(), versions: versions.clone(), superseded: vec![version(3).dot] };
+    let survivors = Survivors {
+        holds: dots.clone(),
+        versions: versions.clone(),
+        superseded: vec![version(3).dot],
+        targets: None,
+    };
+    let targets = Some(vec![Version { name: "z".parse().unwrap(), ..version(4) }]);
+    let moved_away = Survivors { targets: targets.clone(), ..survivors.clone() };
+    let moves = Page { names: vec![NamePart { targets, ..part.clone() }], ..page.clone() };
     let responses = vec![
         Response::Read(survivors.clone()),
         Response::Pushed(PushResponse { refused: dots.clone() }),
@@ -166,6 +174,8 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         Response::PastChecked(PastChecked { ended: vec![dot], past_versions: past_versions.clone() }),
         Response::Reviewed(ReviewResponse { past_versions, cut: Some(dot) }),
         Response::Page(history),
+        Response::Read(moved_away),
+        Response::Page(moves),
     ];
     (requests, responses)
 }
@@ -236,6 +246,13 @@ fn implausible_messages_are_refused() {
     for version in [own, zero, huge, typed, marks_a_file, ending] {
         let push = Request::Push(Push { roster: Some(1), versions: vec![version.clone()] });
         assert!(request(&encode(&push)).is_none(), "{version:?}");
+        let targets = Some(vec![version.clone()]);
+        let part =
+            NamePart { targets: targets.clone(), ..NamePart::new(version.name.clone(), vec![], vec![]) };
+        let recalled = Response::Recalled(RecallResponse { names: vec![part], ..Default::default() });
+        for answer in [Response::Read(Survivors { targets, ..Default::default() }), recalled] {
+            assert!(response(&encode(&answer)).is_none(), "{answer:?}");
+        }
     }
     let mut seen = Seen::default();
     seen.insert(Dot { sequence: u64::MAX, ..version(1).dot });
