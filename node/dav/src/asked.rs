@@ -64,7 +64,9 @@ fn lenient_uri(sent: &[u8]) -> Result<Uri, StatusCode> {
 pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
     head.uri = lenient_uri(head.uri.path().as_bytes())?;
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
-    explain_invalid_name(tree, &from);
+    if head.method != Method::OPTIONS {
+        check_name(tree, &from, head.method == "MKCOL")?;
+    }
     conditions::check(&mut head.headers)?;
     if conditions::has_date(&head.headers)
         && let Some(StoreItem::File(version)) = look(tree, &from, head.uri.path()).await?
@@ -90,9 +92,9 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         if to.is_empty() || is_within(&to, &from) || is_within(&from, &to) {
             return Err(StatusCode::FORBIDDEN);
         }
-        explain_invalid_name(tree, &to);
         let source = look(tree, &from, head.uri.path()).await?;
         let is_folder = matches!(source, Some(StoreItem::Folder(_)));
+        check_name(tree, &to, is_folder)?;
         depth::check(head.method.as_str(), is_folder, &mut head.headers)?;
         let there = look(tree, &to, path.as_str()).await?;
         let replaces_folder = source.is_some() && matches!(there, Some(StoreItem::Folder(_))) && !tree.keeps;
@@ -125,12 +127,15 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     Ok(head)
 }
 
-/// Gives the 403 for a place that cannot be a name its reason. The top of the drive has no name.
-fn explain_invalid_name(tree: &Tree, place: &str) {
-    if !place.is_empty()
-        && let Err(error) = place.parse::<Name>()
-    {
-        tree.trouble.explain(error.to_string());
+/// Refuses a place that cannot be a name, with the reason. The top of the drive has no name.
+fn check_name(tree: &Tree, place: &str, is_folder: bool) -> Result<(), StatusCode> {
+    let slash = if is_folder { "/" } else { "" };
+    match format!("{place}{slash}").parse::<Name>() {
+        Err(error) if !place.is_empty() => {
+            tree.trouble.explain(error.to_string());
+            Err(StatusCode::FORBIDDEN)
+        }
+        _ => Ok(()),
     }
 }
 

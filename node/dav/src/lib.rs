@@ -200,10 +200,7 @@ async fn answer(mut tree: Tree, head: Parts, body: Body) -> Response {
         headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     }
     let status = if refused { trouble.get().unwrap_or(status) } else { status };
-    if matches!(status, StatusCode::FORBIDDEN | StatusCode::INSUFFICIENT_STORAGE)
-        && let Some(reason) = trouble.reason.lock().take()
-    {
-        let mut response = warp::reply::with_status(reason + "\n", status).into_response();
+    if let Some(mut response) = trouble.explained(status) {
         // The library closes the connection if it has not read the request's body.
         if let Some(connection) = headers.remove(header::CONNECTION) {
             response.headers_mut().insert(header::CONNECTION, connection);
@@ -247,7 +244,7 @@ impl Stream for Pieces {
 #[derive(Clone, Debug, Default)]
 struct Trouble {
     status: Arc<Mutex<Option<StatusCode>>>,
-    /// Why a write was refused. It becomes the body of a 403 or 507.
+    /// Why a request was refused. It becomes the body of a 403 or 507.
     reason: Arc<Mutex<Option<String>>>,
 }
 
@@ -258,6 +255,13 @@ impl Trouble {
 
     fn explain(&self, reason: String) {
         *self.reason.lock() = Some(reason);
+    }
+
+    /// The response with this status and the noted reason, if it is a status that gives one.
+    fn explained(&self, status: StatusCode) -> Option<Response> {
+        let gives_reason = matches!(status, StatusCode::FORBIDDEN | StatusCode::INSUFFICIENT_STORAGE);
+        let reason = self.reason.lock().take_if(|_| gives_reason)?;
+        Some(warp::reply::with_status(reason + "\n", status).into_response())
     }
 
     /// Why something was not read, as far as the library can say that.

@@ -52,7 +52,7 @@ pub(crate) async fn answer(mut tree: Tree, head: Parts, body: &[u8]) -> Result<R
     let selection = Selection::parse(body)?;
     let head = match look_at(head, &mut tree).await {
         Ok(head) => head,
-        Err(status) => return Ok(status.into_response()),
+        Err(status) => return Ok(tree.trouble.explained(status).unwrap_or_else(|| status.into_response())),
     };
     finish(list(tree, &head, selection).await)
 }

@@ -156,17 +156,22 @@ impl Tree {
         if !wants_folder && let Some(file) = self.head(&file).await? {
             return Ok(StoreItem::File(file));
         }
-        let folder = folder(path)?;
-        if let Some(marker) = self.head(&folder).await? {
-            return Ok(StoreItem::Folder(Some(marker)));
-        }
-        let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
-        let (page, _) = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
-        if !page.files.is_empty() {
-            return Ok(StoreItem::Folder(None));
+        if let Some(folder) = self.find_folder(path).await? {
+            return Ok(folder);
         }
         let file = if wants_folder { self.head(&file).await? } else { None };
         file.map(StoreItem::File).ok_or(FsError::NotFound)
+    }
+
+    async fn find_folder(&self, path: &str) -> FsResult<Option<StoreItem>> {
+        // The longest name of a file has no room for a folder's slash.
+        let Ok(folder) = folder(path) else { return Ok(None) };
+        if let Some(marker) = self.head(&folder).await? {
+            return Ok(Some(StoreItem::Folder(Some(marker))));
+        }
+        let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
+        let (page, _) = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
+        Ok((!page.files.is_empty()).then_some(StoreItem::Folder(None)))
     }
 
     async fn head(&self, name: &Name) -> FsResult<Option<Version>> {

@@ -299,10 +299,12 @@ async fn an_invalid_name_is_refused_with_its_reason() {
             (format!("DELETE /dav/{name}"), "Depth: infinity"),
             (format!("GET /dav/{name}"), &format!("If-Modified-Since: {IN_2011}")),
             (format!("PUT /dav/{name}"), "Content-Type: text/plain"),
+            (format!("PROPFIND /dav/{name}"), "Depth: 0"),
         ] {
             let answer = ask(&gateway, &request, &[header], "").await;
             assert!(answer.status == 403 && text(&answer).contains(reason), "{request}: {answer:?}");
         }
+        assert_eq!(ask(&gateway, &format!("OPTIONS /dav/{name}"), &[], "").await.status, 200);
     }
     assert_eq!(gateway.get("/dav/a").await.body, b"four");
 }
@@ -314,6 +316,29 @@ async fn a_lock_for_no_time_is_granted_and_blocks_nothing() {
     let locked = ask(&gateway, "LOCK /dav/a", &["Timeout: Second-0"], LOCK).await;
     assert!(locked.status == 200 && text(&locked).contains("Second-0"), "{locked:?}");
     assert_eq!(gateway.put("/dav/a", "new").await.status, 204);
+}
+
+/// A folder's name ends with a slash, which makes it a byte longer than a file's.
+#[tokio::test]
+async fn the_longest_name_fits_a_file_but_no_folder() {
+    let gateway = Gateway::start(Config::default()).await;
+    let longest = format!("/dav/{}", "b".repeat(1_024));
+    let destination = format!("Destination: {longest}");
+    for (request, header, status) in [
+        (format!("PROPFIND {longest}"), "Depth: 0", 404),
+        (format!("PUT {longest}"), "Content-Type: text/plain", 201),
+        (format!("MOVE {longest}"), "Destination: /dav/b", 201),
+        ("MOVE /dav/b".to_owned(), &destination, 201),
+        (format!("DELETE {longest}"), "Depth: infinity", 204),
+        ("MKCOL /dav/c".to_owned(), "Depth: 0", 201),
+        (format!("MKCOL {longest}"), "Depth: 0", 403),
+        ("MOVE /dav/c/".to_owned(), &destination, 403),
+        ("COPY /dav/c/".to_owned(), &destination, 403),
+    ] {
+        let answer = ask(&gateway, &request, &[header], "").await;
+        assert_eq!(answer.status, status, "{request}");
+        assert!(status != 403 || text(&answer).contains("1025 bytes"), "{request}: {answer:?}");
+    }
 }
 
 #[tokio::test]
