@@ -4,8 +4,8 @@
 //! the peer has an unseen dot. The peer does the same in turn. The receiver follows these rules:
 //!
 //! - It merges the versions of each page.
-//! - Once it knows all of the peer's survivors of a name, it adopts the stubs and past versions. It also drops the
-//!   survivors that the peer has seen and does not hold, because they are superseded.
+//! - Once it knows all of the peer's survivors of a name, it adopts the stubs and past versions. With the name's
+//!   last part, it drops the survivors that the peer has seen and does not hold, because they are superseded.
 //! - After the last page, it adds the peer's seen dots as of the comparison.
 //!
 //! Pages are pipelined: the peer builds the next one while this node merges.
@@ -409,7 +409,7 @@ impl Catalog {
         // from an older copy.
         for ours in survivors {
             let dot = ours.version.dot;
-            // A later part may have its stub, and with that the target of its move.
+            // Wait for the last part: a later one may carry this survivor's stub, and the target of its move.
             let superseded = ended.contains(&dot) || part.last && current.theirs.contains(&dot);
             if superseded && !part.holds.contains(&dot) && !is_lost_there(step.electorate, &ours, &part.holds)
             {

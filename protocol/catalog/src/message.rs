@@ -227,7 +227,7 @@ pub enum Response {
     /// The request is invalid, or a version has a known dot with other content.
     #[n(12)]
     Invalid(#[n(0)] String),
-    /// To [`Request::Check`]: the dots that are superseded here.
+    /// To [`Request::Check`]: the dots that are superseded here, unless a page can bring their successors.
     #[n(13)]
     Superseded(#[n(0)] Vec<Dot>),
     #[n(14)]

@@ -1,7 +1,7 @@
 //! Finds the moved files that must travel with a name's rows.
 //!
 //! Reads and anti-entropy go name by name, and a move that is not acknowledged yet may be on one disk only. If its
-//! tombstone spread alone, the loss of that disk would leave the file under neither name. So a message that can end a
+//! tombstone spread alone, the loss of that disk would leave the file under neither name. So a read or a page that ends a
 //! move's source also carries the move's *target*: the file under its new name.
 
 use kepler_types::version::{Version, head};
@@ -10,7 +10,7 @@ use crate::merge::published;
 use crate::storage::{Result, Storage, Stub};
 use crate::tombstones;
 
-/// The target of a move's tombstone. If a later write has replaced it, the head of its name stands in.
+/// The target of a move's tombstone. If that does not survive here, the head of the new name stands in.
 pub(crate) fn of_version(storage: &dyn Storage, version: &Version) -> Result<Option<Version>> {
     let Some(moved) = &version.moved else { return Ok(None) };
     Ok(match storage.survivor(&moved.dot)? {

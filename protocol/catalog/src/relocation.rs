@@ -7,7 +7,7 @@
 //! A delete affects only the name that it was given. If it races with a move, both can succeed, and the file then exists under
 //! its new name. Undoing the move instead would lose the file that the move replaced.
 //!
-//! A node can learn the tombstone before the version that it points to, if that version is superseded already or the sender
+//! A node can learn the tombstone before the version that it points to, if the sender does not hold that version or
 //! predates 0.6.0. The version is then *awaited*, and a snapshot includes it ([`seen_for_snapshot`]).
 
 use std::collections::BTreeMap;

@@ -241,14 +241,22 @@ impl Asker {
 
 impl Catalog {
     /// Which of a peer's survivors are seen here and do not survive.
+    ///
+    /// A version whose successor still has a row is left to a page, which brings that successor too. The successor may be
+    /// on this disk only.
     pub(crate) fn check(&mut self, step: &mut Step<'_>, dots: &[Dot]) -> Result<Response> {
         if !step.electorate.is_intact {
             return Ok(Response::NotReady(step.electorate.waits_for()));
         }
         let mut superseded = Vec::new();
         for dot in dots.iter().take(MAX_CHECKED) {
-            let known = self.knowledge.contains(dot) || step.storage.stub(dot)?.is_some();
-            if known && step.storage.survivor(dot)?.is_none() {
+            let stub = step.storage.stub(dot)?;
+            let known = self.knowledge.contains(dot) || stub.is_some();
+            let has_successor = match stub.and_then(|stub| stub.by) {
+                Some(by) => step.storage.survivor(&by)?.is_some() || step.storage.stub(&by)?.is_some(),
+                None => false,
+            };
+            if known && !has_successor && step.storage.survivor(dot)?.is_none() {
                 superseded.push(*dot);
             }
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kepler_catalog::command::{Command, Consistency, Outcome, Precondition};
+use kepler_catalog::message::{Check, Request, Response};
 use kepler_catalog::storage::Storage as _;
 use kepler_types::durability::Durability;
 use kepler_types::name::Name;
@@ -143,4 +144,32 @@ fn a_tombstone_brings_the_successor_of_the_moved_file_along() {
 fn a_source_outlasts_the_first_pages_of_a_name_with_thousands_of_stubs() {
     let meanwhile = |net: &mut Net| (0..2_100).for_each(|_| overwrite(net, &old_name()));
     assert_eq!(contents_after_loss(0, meanwhile, |_| {}), [[OTHER], [FILE]]);
+}
+
+/// The dots that the coordinator tells a returning peer to drop, when it is asked about `dot`.
+fn checked(net: &mut Net, dot: Dot) -> Vec<Dot> {
+    let from = net.nodes[PEER].id;
+    let mut response = None;
+    net.step(COORDINATOR, |catalog, step| {
+        response = Some(catalog.handle_request(step, from, Request::Check(Check { dots: vec![dot] }))?);
+        Ok(())
+    });
+    let Some(Response::Superseded(dots)) = response else { panic!("{response:?}") };
+    dots
+}
+
+/// A check carries no versions, so it must leave these to the pages.
+#[test]
+fn a_check_ends_no_version_whose_successor_a_page_can_bring() {
+    let (mut net, source) = cluster_with_unsent_move(0);
+    assert_eq!(checked(&mut net, source), [], "moved");
+    overwrite(&mut net, &old_name());
+    assert_eq!(checked(&mut net, source), [], "moved, and the tombstone replaced");
+    net.heal(Duration::from_secs(60));
+    assert_eq!(checked(&mut net, source), [source], "all have seen the move, and its rows are collected");
+
+    let replaced = put(&mut net, PEER, &old_name(), FILE, Durability::All);
+    net.partition(&[COORDINATOR]);
+    overwrite(&mut net, &old_name());
+    assert_eq!(checked(&mut net, replaced), [], "replaced");
 }
