@@ -4,6 +4,7 @@
 //! tombstone spread alone, the loss of that disk would leave the file under neither name. So a read or a page that ends a
 //! move's source also carries the move's *target*: the file under its new name.
 
+use kepler_types::planted::Bug;
 use kepler_types::version::{Version, head};
 
 use crate::merge::published;
@@ -12,7 +13,9 @@ use crate::tombstones;
 
 /// The target of a move's tombstone. If that does not survive here, the head of the new name stands in.
 pub(crate) fn of_version(storage: &dyn Storage, version: &Version) -> Result<Option<Version>> {
-    let Some(moved) = &version.moved else { return Ok(None) };
+    let Some(moved) = version.moved.as_ref().filter(|_| !Bug::TombstoneAlone.is_planted()) else {
+        return Ok(None);
+    };
     Ok(match storage.survivor(&moved.dot)? {
         Some(target) => target.published.then_some(target.version),
         None => head(&published(storage, &moved.name)?).cloned(),

@@ -155,6 +155,8 @@ pub enum Bug {
     // In moves.
     /// The home replicas are told that the old name has ended before they are told of the new one.
     TombstoneEarly,
+    /// Reads and pages carry a move's tombstone without the moved file, as releases before 0.6.0 do.
+    TombstoneAlone,
     /// A delete that finds its file moved deletes it under the new name.
     DeleteFollowsMove,
     /// A resumed folder copy recreates files that were deleted from the target.

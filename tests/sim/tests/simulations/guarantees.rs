@@ -4,14 +4,17 @@ use std::env;
 use std::process::Command;
 use std::time::Duration;
 
+use kepler_sim::invariants::Invariant;
 use kepler_sim::network::Link;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
 use kepler_testkit::effort::{Seeds, seeds, with_seeds};
 use kepler_types::level::DATED_TIES;
+use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
+use crate::search::found;
 use crate::sweep::{as_planned, sweep};
 
 /// How long catalogs may differ after the faults end, whatever a node has to do before it is ready.
@@ -102,17 +105,28 @@ fn every_promise_holds_where_writers_race() {
     holds(&NODES, &seeds(20, 1), Setup::default(), racing, |report| report.operations[1] > 10);
 }
 
+fn racing(options: &mut Options) {
+    options.workload.every = Duration::from_millis(150);
+    options.workload.names = 2;
+    options.workload.conditional = 60;
+    options.workload.moves = Some(Duration::from_secs(2));
+    options.budget.reservations = true;
+    options.chaos = Duration::from_secs(40);
+}
+
 #[test]
 fn racing_writes_and_moves_have_one_winner_where_replicas_lose_reservations() {
-    let racing = |options: &mut Options| {
-        options.workload.every = Duration::from_millis(150);
-        options.workload.names = 2;
-        options.workload.conditional = 60;
-        options.workload.moves = Some(Duration::from_secs(2));
-        options.budget.reservations = true;
-        options.chaos = Duration::from_secs(40);
-    };
     holds(&NODES, &seeds(60, 1), Setup::default(), racing, |report| report.operations[1] > 10);
+}
+
+/// In this seed a member loses its database during a move, while one peer is off and another is frozen.
+#[test]
+fn a_tombstone_that_travels_without_the_moved_file_is_found() {
+    found(Bug::TombstoneAlone, 22_028_734, &[Invariant::AcknowledgedWritesSurvive], |seed| {
+        let mut options = Options { nodes: 4, ..Options::new(seed) };
+        racing(&mut options);
+        run(&Plan::new(options), Setup { pages: true, ..Setup::default() })
+    });
 }
 
 /// Members are removed while they are away, leave, are forgotten, move to another zone, and return with

@@ -13,7 +13,7 @@ use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
 use crate::guarantees::NODES;
-use crate::search::{BUDGET, found};
+use crate::search::{BUDGET, breaking_seed, found};
 use crate::sweep::{as_planned, sweep};
 
 fn setup(records: Records) -> Setup {
@@ -133,9 +133,14 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
     holds_on(&[5], Records::Renames);
 }
 
+/// The members send tombstones alone, as earlier releases do, so that the moved files are awaited.
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Bug::SnapshotMissesMoves, 31, &[Invariant::SnapshotHasRenamedFile], runner(Records::Renames, 5));
+    let run = runner(Records::Renames, 5);
+    let bugs = [Bug::TombstoneAlone, Bug::SnapshotMissesMoves];
+    let seed = breaking_seed(bugs, 31, &[Invariant::SnapshotHasRenamedFile], &run);
+    let _planted = Bugs::from([Bug::TombstoneAlone]).plant();
+    assert_eq!(run(seed).violations, [], "seed {seed} fails without the snapshot's bug too");
 }
 
 #[test]
