@@ -46,7 +46,7 @@ async fn public_keys(asker: &Asker) -> S3Result<Vec<KeyInfo>> {
     loop {
         let page = asker.unchecked().keys(after).await.map_err(read_error)?;
         for key in page.keys.into_iter().filter(|key| key.kind == KeyKind::Public) {
-            if asker.unchecked().key(&key.id).await.map_err(read_error)?.is_some() {
+            if asker.unchecked().is_in_force(&key.id).await.map_err(read_error)? {
                 keys.push(key);
             }
         }

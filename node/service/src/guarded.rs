@@ -135,10 +135,11 @@ impl GuardedServices {
     /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
     async fn check_not_revoked(&self) -> Result<(), RevokedKeyError> {
         let is_revoked = match self.caller.id.key() {
-            Some(id) => match self.services.keys.authenticator.key(id).await {
-                // A user can also lose a part of their permissions.
-                Ok(Some(key)) if key.owner.is_some() => {
-                    !self.caller.grants.iter().all(|grant| key.grants.contains(grant))
+            Some(id) => match self.services.keys.authenticator.rights(id).await {
+                // A user or a selection can also lose a part of its permissions.
+                Ok(Some(rights)) if rights.grants() != self.caller.grants => {
+                    let present = rights.caller();
+                    !self.caller.grants.iter().all(|grant| present.holds(grant))
                 }
                 found => matches!(found, Ok(None)),
             },
@@ -160,10 +161,8 @@ impl GuardedServices {
     /// read: a check beforehand would race with a move and a write.
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
-            Some(id) if !self.services.keys.links.confirm_read(id, &self.caller, version).await? => {
-                Err(ReadError::NotFound(MissingResource::LinkTarget))
-            }
-            _ => Ok(()),
+            Some(id) => self.services.keys.authenticator.confirm_link_read(id, &self.caller, version).await,
+            None => Ok(()),
         }
     }
 

@@ -71,8 +71,7 @@ impl HistoryServices {
         let object_versions = Arc::new(ObjectVersions::new(storage));
         let sweeper =
             Sweeper::new(storage.clone(), history.clone(), files.multipart.clone(), object_versions.clone());
-        let mass_deletions =
-            Arc::new(MassDeletions::new(storage.clone(), history.clone(), keys.key_records.clone()));
+        let mass_deletions = Arc::new(MassDeletions::new(storage.clone(), history.clone(), keys));
         Self { history, reader, restorer, object_versions, sweeper: Arc::new(sweeper), mass_deletions }
     }
 }

@@ -94,8 +94,8 @@ impl InitialKeyCreator {
     async fn report_difference(&self, existing: &ChosenKey) -> Result<(), WriteError> {
         let access_key = &self.wanted.access_key;
         let has_secret = is_same(&existing.secret, self.wanted.secret_key.expose());
-        match self.services.keys.authenticator.key(&existing.id).await? {
-            Some(key) if has_secret && key.grants == self.grants() => {}
+        match self.services.keys.authenticator.rights(&existing.id).await? {
+            Some(rights) if has_secret && rights.grants() == self.grants() => {}
             Some(_) => warn!(
                 %access_key,
                 "S3_SECRET_KEY or S3_BUCKETS differs from the existing key, and has no effect: to replace the key, use \

@@ -32,7 +32,7 @@ impl PeopleServices {
         let keys = Arc::new(KeyLayers::new(storage));
         Self {
             first_run: Arc::new(FirstRun::new(storage, &keys)),
-            approvals: Approvals::new(storage, keys.key_records.clone()),
+            approvals: Approvals::new(storage, keys.rights.clone()),
             syncs: Arc::new(Syncs::new(storage, keys.authenticator.clone())),
             keys,
         }

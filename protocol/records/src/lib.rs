@@ -9,6 +9,7 @@
 //! | [`second_factor`] | which codes of an authenticator app are accepted, and how often one may be tried |
 //! | [`oidc`] | the OpenID Connect provider, and when a user's connection or a browser's ticket is valid |
 //! | [`dynamic_dns`] | which node points the cluster's name at itself, and when |
+//! | [`rights`] | what a key or link may do now, or why it has ended |
 //! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
@@ -33,6 +34,7 @@ pub mod oidc;
 pub mod procedure;
 pub mod records;
 pub mod rename;
+pub mod rights;
 pub mod second_factor;
 pub mod sharing;
 pub mod syncs;

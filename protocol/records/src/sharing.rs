@@ -6,7 +6,7 @@
 //! | module | decides |
 //! | --- | --- |
 //! | `folder` | the record, and how it changes |
-//! | [`person`] | what a user and their keys may do now |
+//! | [`person`] | what a user may do now |
 //! | [`history_access`] | which past versions a caller sees, and which are in its trash |
 
 mod folder;

@@ -11,6 +11,8 @@ use kepler_records::folder::{FolderWork, JobRecord, OverwritePolicy};
 use kepler_records::https::{IssuedCertificate, Renewal};
 use kepler_records::lock::LockTable;
 use kepler_records::multipart::{OpenUpload, UploadRecord};
+use kepler_records::rights::{Credential, Facts, Identities, rights};
+use kepler_records::sharing::person::Person;
 use kepler_types::access::{Key, KeyKind, User};
 use kepler_types::key_records::{LastUse, RestoredSecret, Revocation, SealedSecret};
 use kepler_types::quota::QuotaLimit;
@@ -87,7 +89,11 @@ fn users_and_their_devices_keep_their_encoding() {
         .map(|user| (user.home.as_str(), user.password.is_some(), user.welcome.is_some()))
         .collect();
     assert_eq!(found, [("anna/", true, false), ("ben/", false, true)]);
-    assert!(users[0].grants_of(&recorded::<Key>()[2]).iter().any(|grant| grant.on == "films/"));
+    let device = Credential::new(recorded::<Key>().remove(2), None);
+    let person = Some(Person::new(users[0].clone(), &[]).into());
+    let facts =
+        Facts { now: users[0].created_at, creators: Vec::new(), person, identities: Identities::new() };
+    assert!(rights(&device, &facts).unwrap().grants().iter().any(|grant| grant.on == "films/"));
 }
 
 #[test]

@@ -207,6 +207,13 @@ pub enum Bug {
     IndexBeforePack,
     /// A backup runs beside a prune.
     BackupIgnoresLocks,
+    // In permissions.
+    /// A link whose selection has no item left gets the permissions of its user.
+    EmptySelectionInherits,
+    /// A link opens a later file or folder of the same name.
+    LinkGoesByName,
+    /// A change of a user's permissions skips their deleted folders.
+    DeletedFolderKeepsMembers,
 }
 
 impl Bug {

@@ -113,10 +113,10 @@ impl Backups {
         let mut keys = Vec::new();
         let mut secrets = BTreeMap::new();
         for (id, mut key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
-            if let Some(current) = self.keys.authenticator.key(&id).await? {
+            if let Some(current) = self.keys.authenticator.rights(&id).await? {
                 // An app key follows its folders, whose former names a restore does not bring back.
                 if !key.grants.is_empty() {
-                    key.grants = current.grants;
+                    key.grants = current.grants().to_vec();
                 }
                 secrets.extend(self.keys.authenticator.secret(&id).await?.map(|secret| (id, secret)));
                 keys.push(key);
@@ -254,7 +254,7 @@ impl Backups {
             let Some(current) = self.keys.authenticator.chosen_key(&name).await? else { continue };
             let was_accepted =
                 is_same(&current.secret, &saved.secret) && settings.keys.iter().any(|key| key.id == saved.id);
-            if !was_accepted && self.keys.authenticator.key(&current.id).await?.is_some() {
+            if !was_accepted && self.keys.authenticator.rights(&current.id).await?.is_some() {
                 steps.push(format!(
                     "the access key {name} was revoked or had another secret: if its secret here is an old one, run \
                      `kepler key revoke {name}`"

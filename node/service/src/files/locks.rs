@@ -177,9 +177,9 @@ impl Locks {
         let mut orphans = Vec::new();
         for holder in holders {
             let caller = match holder.parse() {
-                Ok(CallerId::Key(id)) => match self.authenticator.key(&id).await {
+                Ok(CallerId::Key(id)) => match self.authenticator.rights(&id).await {
                     Err(ReadError::Undecodable(_)) => continue,
-                    key => key?.map(|key| key.caller()),
+                    rights => rights?.map(|rights| rights.caller()),
                 },
                 Ok(id @ CallerId::Anyone) => {
                     Some(Caller { id, grants: self.authenticator.public().await?, knows_cluster: false })

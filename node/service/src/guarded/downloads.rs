@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::GuardedServices;
-use crate::people::keys::KeyRecords;
+use crate::people::keys::RightsReader;
 use crate::{ByteStream, MissingResource, OpenFile, ReadError};
 
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
@@ -29,13 +29,13 @@ impl GuardedServices {
 
     fn revocation_watch(&self) -> Option<Arc<RevocationWatch>> {
         let id = self.caller.id.key()?.clone();
-        let key_records = self.services.keys.key_records.clone();
-        Some(Arc::new(RevocationWatch { key_records, id, valid_at: Mutex::new(Instant::now()) }))
+        let rights = self.services.keys.rights.clone();
+        Some(Arc::new(RevocationWatch { rights, id, valid_at: Mutex::new(Instant::now()) }))
     }
 }
 
 struct RevocationWatch {
-    key_records: Arc<KeyRecords>,
+    rights: Arc<RightsReader>,
     id: KeyId,
     valid_at: Mutex<Instant>,
 }
@@ -59,9 +59,9 @@ impl RevocationWatch {
 
     /// Fails with the id of a revoked key. One that cannot be looked up now was valid at the start.
     async fn check(self: Arc<Self>) -> Result<(), KeyId> {
-        match self.key_records.is_chain_revoked(&self.id).await {
-            Ok(true) => return Err(self.id.clone()),
-            Ok(false) => {}
+        match self.rights.ignoring_expiry(&self.id).await {
+            Ok(None) => return Err(self.id.clone()),
+            Ok(Some(_)) => {}
             Err(error) => warn!(key = %self.id, %error, "cannot check the key of a running download"),
         }
         *self.valid_at.lock() = Instant::now();

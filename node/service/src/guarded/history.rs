@@ -247,14 +247,14 @@ impl GuardedServices {
         let Some(id) = self.caller.id.key().filter(|_| self.caller.has_folder(folder)) else {
             return Ok(false);
         };
-        let Some(key) = self.services.keys.authenticator.key(id).await? else { return Ok(false) };
+        let Some(rights) = self.services.keys.authenticator.rights(id).await? else { return Ok(false) };
         let readable = if self.caller.may_all(Right::Read, folder) {
             vec![folder]
         } else {
             self.caller.reads_below(folder)
         };
         for prefix in readable {
-            if !self.services.history_reader.is_unused_since(prefix, key.created_at).await? {
+            if !self.services.history_reader.is_unused_since(prefix, rights.stored().created_at).await? {
                 return Ok(false);
             }
         }

@@ -43,7 +43,7 @@ impl GuardedServices {
         preview.invitations = services.invitations.count_open().await?;
         preview.review = review(services).boxed().await?;
         for stored in services.records.scan::<Key>().await?.records {
-            if let Ok(None) = services.keys.authenticator.key(&stored.key).await {
+            if let Ok(None) = services.keys.authenticator.rights(&stored.key).await {
                 continue;
             }
             match stored.key.kind() {

@@ -68,10 +68,10 @@ impl GuardedServices {
         self.services.keys.issuer.keys(after, self.manages().await?).await
     }
 
-    /// A key, unless it is revoked or has expired.
-    pub async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+    /// Whether a key that the caller manages is in force.
+    pub async fn is_in_force(&self, id: &KeyId) -> Result<bool, ReadError> {
         let manages = self.manages().await?;
-        Ok(self.services.keys.authenticator.key(id).await?.filter(manages))
+        Ok(self.services.keys.authenticator.rights(id).await?.is_some_and(|rights| manages(rights.stored())))
     }
 
     /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.
@@ -146,7 +146,8 @@ impl GuardedServices {
     /// The user whose signed-in device the caller is.
     pub(super) async fn device_owner(&self) -> Result<Option<Owner>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
-        Ok(self.services.keys.authenticator.key(id).await?.filter(Key::is_device).and_then(|key| key.owner))
+        let rights = self.services.keys.authenticator.rights(id).await?;
+        Ok(rights.and_then(|rights| rights.owner().filter(|owner| owner.is_device).cloned()))
     }
 
     /// The caller as the maker of a key with `grants`, and whether it is a user's device. What a device makes belongs to the user,
@@ -154,14 +155,10 @@ impl GuardedServices {
     pub(super) async fn maker(&self, grants: &[Grant]) -> Result<(Maker, bool), WriteError> {
         self.check_not_revoked().await?;
         let (owner, expires) = match self.caller.id.key() {
-            Some(id) => self
-                .services
-                .keys
-                .authenticator
-                .key(id)
-                .await?
-                .map(|key| (key.owner, key.expires))
-                .ok_or(RevokedKeyError)?,
+            Some(id) => {
+                let rights = self.services.keys.authenticator.rights(id).await?.ok_or(RevokedKeyError)?;
+                (rights.owner().cloned(), rights.stored().expires)
+            }
             None => (None, None),
         };
         let user =

@@ -17,8 +17,9 @@ impl GuardedServices {
     /// What the caller's caps are counted under: the user whom its key belongs to, or else the caller itself.
     pub async fn account(&self) -> Result<CallerId, ReadError> {
         let Some(id) = self.caller.id.key() else { return Ok(self.caller.id.clone()) };
-        let owner = self.services.keys.authenticator.key(id).await?.and_then(|key| key.owner);
-        Ok(CallerId::Key(owner.map_or_else(|| id.clone(), |owner| owner.id)))
+        let rights = self.services.keys.authenticator.presented(id).await?;
+        let owner = rights.as_ref().and_then(|rights| rights.owner());
+        Ok(CallerId::Key(owner.map_or(id, |owner| &owner.id).clone()))
     }
 
     /// What became of a version of a name. A version of any other name is unknown.

@@ -24,7 +24,7 @@ use tracing::{info, warn};
 
 use super::History;
 use crate::common::steps::step_after;
-use crate::people::keys::KeyRecords;
+use crate::people::keys::{KeyLayers, KeyRecords, RightsReader};
 use crate::storage::Storage;
 use crate::{AdminError, ReadError, WriteError};
 
@@ -43,6 +43,7 @@ pub struct MassDeletions {
     storage: Storage,
     history: Arc<History>,
     key_records: Arc<KeyRecords>,
+    rights: Arc<RightsReader>,
     /// The records that this node could not store yet, by caller. They are listed and announced all the same.
     unsaved: Mutex<BTreeMap<String, (CallerId, CallerDeletions)>>,
 }
@@ -64,8 +65,14 @@ struct FeedReader {
 }
 
 impl MassDeletions {
-    pub(super) fn new(storage: Storage, history: Arc<History>, key_records: Arc<KeyRecords>) -> Self {
-        Self { storage, history, key_records, unsaved: Mutex::default() }
+    pub(super) fn new(storage: Storage, history: Arc<History>, keys: &KeyLayers) -> Self {
+        Self {
+            storage,
+            history,
+            key_records: keys.key_records.clone(),
+            rights: keys.rights.clone(),
+            unsaved: Mutex::default(),
+        }
     }
 
     /// The worker that finds them.
@@ -133,7 +140,7 @@ impl MassDeletions {
         for caller in self.muted().await? {
             if let Some(id) = caller.key()
                 && records.looks_after::<MutedCaller>(&caller)
-                && self.key_records.is_chain_revoked(id).await?
+                && self.rights.ignoring_expiry(id).await?.is_none()
                 && records.get_local::<CallerDeletions>(&caller).await?.is_none()
             {
                 records.delete::<MutedCaller>(&caller).await?;

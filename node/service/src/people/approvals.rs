@@ -10,7 +10,7 @@ use kepler_types::access::{CallerId, KeyId};
 use kepler_types::record;
 use tokio::sync::Mutex;
 
-use super::keys::KeyRecords;
+use super::keys::RightsReader;
 use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError, random};
 
@@ -18,16 +18,16 @@ use crate::{Limits, ReadError, WriteError, random};
 pub(crate) struct Approvals {
     names: Arc<Names>,
     records: Records,
-    key_records: Arc<KeyRecords>,
+    rights: Arc<RightsReader>,
     limits: Limits,
     /// Held from counting to writing, so that concurrent requests to this node cannot exceed the caps.
     adding: Mutex<()>,
 }
 
 impl Approvals {
-    pub fn new(storage: &Storage, key_records: Arc<KeyRecords>) -> Self {
+    pub fn new(storage: &Storage, rights: Arc<RightsReader>) -> Self {
         let Storage { names, records, limits, .. } = storage.clone();
-        Self { names, records, key_records, limits, adding: Mutex::default() }
+        Self { names, records, rights, limits, adding: Mutex::default() }
     }
 
     /// Stores an approval of `maker`, which counts against the cap of `account`.
@@ -49,7 +49,7 @@ impl Approvals {
         self.records.put(&key, &approval, Durability::Quorum).await.map(drop)
     }
 
-    /// Those of `wanted` that are approved by a key that was not revoked since.
+    /// Those of `wanted` that are approved by a key that has not ended since, except by expiring.
     pub async fn find(&self, wanted: &BTreeSet<Digest>) -> Result<BTreeSet<Digest>, ReadError> {
         self.names.catch_up().await?;
         let now = wall_clock();
@@ -61,7 +61,7 @@ impl Approvals {
                 continue;
             }
             if let Some(maker) = maker_of(&stored.key)
-                && self.key_records.is_chain_revoked(&maker).await?
+                && self.rights.ignoring_expiry(&maker).await?.is_none()
             {
                 continue;
             }

@@ -14,14 +14,15 @@
 //! | `sessions` | signing in with a password; the end of a setup link's key |
 //! | `accounts` | adding, changing and removing users; welcome codes |
 //! | `issuer` | creating and listing keys, links and chosen S3 credentials |
-//! | `authenticator` | whether a key is accepted, and with which grants; the words of a refusal |
+//! | `authenticator` | the secrets and cached rights of presented keys; the words of a refusal |
 //! | `saves` | rebinding share links after an editor's save |
-//! | `links` | whether a share link's file, folder or selection is still there; ended links |
+//! | `links` | binding share links to their files; recording and listing their ends |
+//! | `rights` | the facts from which `kepler_records::rights` decides what a key may do |
 //! | `folders` | homes, shared folders and their members |
 //! | `oidc_settings` | the stored provider, and the users' connections to it |
 //! | `second_factors` | the codes that a sign-in needs besides the password |
 //! | `users` | the records of users; checking their passwords |
-//! | `key_records` | whether a key is revoked or expired; its last use; temporary read-only keys |
+//! | `key_records` | whether a key is revoked; its last use; temporary read-only keys |
 //! | `secrets` | the master secret; encrypting stored secrets; the certificates that saved logins pin |
 //! | `known`, `passwords`, `crypto` | the cache that the layers share; hashing passwords; deriving and sealing secrets |
 
@@ -37,6 +38,7 @@ mod oidc_settings;
 mod oidc_visits;
 mod passwords;
 mod reset;
+mod rights;
 mod saves;
 mod second_factors;
 mod secrets;
@@ -64,6 +66,7 @@ use self::oidc_visits::{OidcVisits, VisitLimits};
 use self::passwords::Passwords;
 pub use self::passwords::{PasswordError, SecondFactorError};
 use self::reset::KeyReset;
+pub(crate) use self::rights::RightsReader;
 use self::saves::SaveFollower;
 use self::second_factors::{SecondFactors, UnstoredAttempts};
 pub(crate) use self::secrets::Secrets;
@@ -85,6 +88,7 @@ pub struct KeyLayers {
     pub(crate) second_factors: Arc<SecondFactors>,
     pub(crate) oidc_settings: Arc<OidcSettings>,
     pub(crate) shared_folders: Arc<SharedFolders>,
+    pub(crate) rights: Arc<RightsReader>,
     pub(crate) links: Arc<Links>,
     pub(crate) saves: SaveFollower,
     pub authenticator: Arc<Authenticator>,
@@ -148,6 +152,12 @@ impl KeyLayers {
             key_records: key_records.clone(),
             users: users.clone(),
         });
+        let rights = Arc::new(RightsReader {
+            names: names.clone(),
+            records: records.clone(),
+            key_records: key_records.clone(),
+            shared_folders: shared_folders.clone(),
+        });
         let links = Arc::new(Links {
             names: names.clone(),
             records: records.clone(),
@@ -155,16 +165,18 @@ impl KeyLayers {
             limits: storage.limits,
             known: known.clone(),
             key_records: key_records.clone(),
+            rights: rights.clone(),
             has_bound_links: AtomicBool::new(false),
         });
         let authenticator = Arc::new(Authenticator {
             store: handles.store.clone(),
+            names: names.clone(),
             records: records.clone(),
             known: known.clone(),
             passwords: passwords.clone(),
             secrets: secrets.clone(),
             key_records: key_records.clone(),
-            shared_folders: shared_folders.clone(),
+            rights: rights.clone(),
             links: links.clone(),
         });
         let issuer = Arc::new(KeyIssuer {
@@ -177,6 +189,7 @@ impl KeyLayers {
             passwords: passwords.clone(),
             secrets: secrets.clone(),
             key_records: key_records.clone(),
+            rights: rights.clone(),
             links: links.clone(),
             authenticator: authenticator.clone(),
         });
@@ -212,6 +225,7 @@ impl KeyLayers {
             known: known.clone(),
             secrets: secrets.clone(),
             key_records: key_records.clone(),
+            rights: rights.clone(),
             authenticator: authenticator.clone(),
             issuer: issuer.clone(),
         });
@@ -240,6 +254,7 @@ impl KeyLayers {
             second_factors,
             oidc_settings,
             shared_folders,
+            rights,
             links,
             saves: SaveFollower::new(storage, known),
             authenticator,

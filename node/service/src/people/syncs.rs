@@ -163,8 +163,8 @@ impl Syncs {
 
     async fn key_state(&self, key: &SyncKey) -> Result<KeyState, ReadError> {
         let Some(id) = key.caller.key() else { return Ok(KeyState::Valid(None)) };
-        Ok(match self.authenticator.key(id).await? {
-            Some(key) => KeyState::Valid(key.owner.map(|owner| owner.name)),
+        Ok(match self.authenticator.rights(id).await? {
+            Some(rights) => KeyState::Valid(rights.owner().map(|owner| owner.name.clone())),
             None => KeyState::Ended,
         })
     }

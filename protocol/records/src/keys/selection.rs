@@ -1,7 +1,7 @@
 //! A share link to several files and folders.
 //!
-//! The link's own record has a single grant, `share` on their folder, with which a link can do nothing. So a release that
-//! does not know selections serves nothing, and the link ends with the folder and with its maker's permission to share.
+//! The link's own record has a single grant, `share` on their folder, with which a link can do nothing. The link ends
+//! with that folder, and with its maker's permission to read and share it.
 
 use std::collections::BTreeMap;
 
@@ -30,17 +30,19 @@ impl LinkSelection {
 
     /// Whether a stored key can have a selection.
     pub fn applies_to(key: &Key) -> bool {
-        key.id.kind() == KeyKind::Link && matches!(key.grants[..], [Grant { right: Right::Share, .. }])
+        Self::folder_of(key).is_some()
     }
 
-    /// What the link may do.
-    pub fn grants(&self) -> Vec<Grant> {
-        self.0.keys().map(|name| Grant { right: Right::Read, on: name.to_string() }).collect()
+    /// The folder of its selection, if so.
+    pub fn folder_of(key: &Key) -> Option<&str> {
+        match &key.grants[..] {
+            [Grant { right: Right::Share, on }] if key.id.kind() == KeyKind::Link => Some(on),
+            _ => None,
+        }
     }
 
-    /// The selected file with this name, and the selected folders above it.
-    pub fn covering(mut self, name: &Name) -> BTreeMap<Name, String> {
-        self.0.retain(|item, _| item == name || item.is_folder() && name.as_str().starts_with(item.as_str()));
-        self.0
+    /// What a link to these items may do.
+    pub fn grants(items: &BTreeMap<Name, String>) -> Vec<Grant> {
+        items.keys().map(|name| Grant { right: Right::Read, on: name.to_string() }).collect()
     }
 }

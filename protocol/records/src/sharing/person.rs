@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use kepler_api::{FolderMember, FolderRole, UserInfo};
-use kepler_types::access::{Caller, Grant, Key, KeyKind, Right, User, UserName};
+use kepler_types::access::{Caller, Grant, Right, User, UserName};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
@@ -21,14 +21,16 @@ pub struct Person {
     pub user: User,
     /// Deleted ones too, in the order in which they were given.
     folders: Vec<SharedFolder>,
+    /// The folders in which they have no access any more.
+    left: Vec<SharedFolder>,
 }
 
 impl Person {
     /// Picks the user's folders out of `folders`.
     pub fn new(stored: User, folders: &[SharedFolder]) -> Self {
-        let is_theirs =
-            |folder: &&SharedFolder| folder.members.get(&stored.id).is_some_and(Participant::has_access);
-        let mut folders: Vec<SharedFolder> = folders.iter().filter(is_theirs).cloned().collect();
+        let theirs = folders.iter().filter(|folder| folder.members.contains_key(&stored.id)).cloned();
+        let (mut folders, left): (Vec<_>, Vec<_>) =
+            theirs.partition(|folder| folder.members[&stored.id].has_access());
         folders.sort_by_key(|folder| folder.members[&stored.id].added_at);
         let mut user = stored.clone();
         for folder in &folders {
@@ -43,7 +45,7 @@ impl Person {
                 }
             }
         }
-        Self { stored, user, folders }
+        Self { stored, user, folders, left }
     }
 
     /// Their folders, deleted ones too, each with their part in it.
@@ -80,24 +82,6 @@ impl Person {
     /// The user as the API shows them.
     pub fn info(&self) -> UserInfo {
         UserInfo { has_lost_home: self.home().is_none(), ..self.user.clone().into() }
-    }
-
-    /// What one of their keys may do now; `None` if it has ended. A device outlasts the user's last folder.
-    pub fn grants_of(&self, key: &Key) -> Option<Vec<Grant>> {
-        let mut key = key.clone();
-        if key.id.kind() == KeyKind::Key {
-            key.grants = key.grants.iter().map(|grant| self.follow(grant, key.created_at)).collect();
-        }
-        let mut grants = self.user.grants_of(&key);
-        if grants.is_empty() {
-            return None;
-        }
-        if self.home().is_none() {
-            let caller = self.caller();
-            let is_link = key.id.kind() == KeyKind::Link;
-            grants.retain(|grant| if is_link { caller.may_share(grant) } else { caller.holds(grant) });
-        }
-        Some(grants)
     }
 
     /// Their home, and the shared folders that they own.
@@ -141,10 +125,11 @@ impl Person {
         roles.into_iter().map(row).collect()
     }
 
-    /// A grant of an app key, under the present name of the innermost folder that it was made for.
-    fn follow(&self, grant: &Grant, made_at: UnixMillis) -> Grant {
-        let spans =
-            self.folders.iter().flat_map(|folder| folder.former.iter().map(move |span| (folder, span)));
+    /// A grant of an app key, under the present name of the innermost folder that it was made for. A folder that they have
+    /// left counts too, or the key would open a later folder of the old name.
+    pub(crate) fn follow(&self, grant: &Grant, made_at: UnixMillis) -> Grant {
+        let folders = self.folders.iter().chain(&self.left);
+        let spans = folders.flat_map(|folder| folder.former.iter().map(move |span| (folder, span)));
         let renamed = spans
             .filter(|(_, span)| span.since <= made_at && Some(made_at) <= span.until)
             .filter_map(|(folder, span)| Some((folder, grant.on.strip_prefix(span.name.as_str())?)))

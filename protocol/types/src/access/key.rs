@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Caller, CallerId, Grant, Owner, Right};
+use super::{CallerId, Grant, Owner, Right};
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 use crate::time::UnixMillis;
@@ -141,7 +141,8 @@ pub struct Key {
     /// The display name; may be empty.
     #[n(1)]
     pub name: String,
-    /// The key's permissions. A user's key may have none: see [`User::grants_of`](super::User::grants_of).
+    /// The permissions that it was made with, which can exceed its present ones. A user's device has none, and so has their
+    /// app key to all files.
     #[n(2)]
     pub grants: Vec<Grant>,
     /// The creation time.
@@ -271,15 +272,6 @@ impl Key {
             (None, _) => self.name.clone(),
         }
     }
-
-    /// The caller that presents it.
-    pub fn caller(&self) -> Caller {
-        Caller {
-            id: CallerId::Key(self.id.clone()),
-            grants: self.grants.clone(),
-            knows_cluster: self.id.kind() == KeyKind::Key,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -336,11 +328,5 @@ mod tests {
         kepler_testkit::fuzz::bears_anything(&[kept], 1 << 16, 5_000, |bytes| {
             minicbor::decode::<Key>(bytes).ok()
         });
-    }
-
-    #[test]
-    fn a_link_cannot_see_the_cluster() {
-        assert!(!key().caller().knows_cluster);
-        assert!(Key { id: KeyId::new(KeyKind::Key, [0; RANDOM]), ..key() }.caller().knows_cluster);
     }
 }

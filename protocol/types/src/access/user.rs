@@ -8,7 +8,7 @@ use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
 use super::key::{MAX_ENCODED_BYTES, check_grants};
-use super::{Caller, CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, PasswordHash, Right};
+use super::{Caller, CallerId, Grant, InvalidKey, KeyId, PasswordHash, Right};
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 use crate::time::UnixMillis;
@@ -101,7 +101,8 @@ pub struct User {
     /// A removed user's record stays. A delete would lose to an earlier write that surfaces late.
     #[n(8)]
     pub is_removed: bool,
-    /// Incremented when the user signs out all other devices. That invalidates the keys of earlier epochs, but not links.
+    /// Incremented when the user signs out all other devices. That ends the access keys of earlier epochs, but
+    /// no links or public folders.
     #[n(9)]
     pub epoch: u64,
     /// The device that last incremented `epoch`, which stays signed in.
@@ -147,28 +148,6 @@ impl User {
         Caller { id: CallerId::Key(self.id.clone()), grants, knows_cluster: true }
     }
 
-    /// The effective grants of one of the user's keys. A key without grants of its own inherits the user's.
-    pub fn grants_of(&self, key: &Key) -> Vec<Grant> {
-        let is_spared = key.id.kind() == KeyKind::Link || self.kept.as_ref() == Some(&key.id);
-        let is_current = |owner: &Owner| owner.id == self.id && (owner.epoch >= self.epoch || is_spared);
-        if self.is_removed || !key.owner.as_ref().is_some_and(is_current) {
-            return Vec::new();
-        }
-        let user = self.caller();
-        if key.is_device() {
-            return user.grants;
-        }
-        if key.grants.is_empty() {
-            return user.grants.iter().flat_map(for_an_app).collect();
-        }
-        let is_left = |grant: &&Grant| match key.id.kind() {
-            KeyKind::Key => user.holds(grant),
-            KeyKind::Link => user.may_share(grant),
-            KeyKind::Public => user.hands_out(grant),
-        };
-        key.grants.iter().filter(is_left).cloned().collect()
-    }
-
     /// Replaces the password `old`. With a `kept` device, signs all others out. The call is idempotent.
     pub fn with_password(
         mut self,
@@ -206,20 +185,10 @@ impl User {
     }
 }
 
-/// The part of a grant that reads and writes files.
-fn for_an_app(grant: &Grant) -> impl Iterator<Item = Grant> {
-    let rights = match grant.right {
-        Right::Admin => vec![Right::Read, Right::Write],
-        Right::Share => Vec::new(),
-        right => vec![right],
-    };
-    rights.into_iter().map(|right| Grant { right, on: grant.on.clone() })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::RANDOM;
+    use crate::access::{KeyKind, RANDOM};
 
     #[test]
     fn a_name_is_the_same_however_it_is_typed() {

@@ -9,6 +9,7 @@ use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_api::FolderRole;
 use kepler_base::clock::wall_clock;
+use kepler_records::rights::has_ended_with_user;
 use kepler_records::second_factor::SecondFactorRecord;
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::Person;
@@ -207,7 +208,7 @@ impl Accounts {
     async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
         let person = self.shared_folders.with_folders(user.clone()).await?;
         for key in self.key_records.keys_of(&user.id).await? {
-            if person.grants_of(&key).is_some() {
+            if !has_ended_with_user(key.clone(), &person) {
                 continue;
             }
             // A renamed shared folder takes the permission with it, and its links must stay listed.

@@ -2,10 +2,11 @@
 //!
 //! 1. The gateway compares the presented secret with [`Authenticator::secret`], or checks an S3 signature with it.
 //!    For HTTP, that is `by_key` in `node/http/src/access.rs`.
-//! 2. It then asks for [`Authenticator::caller`], which caches the answer of [`Authenticator::key`].
+//! 2. It then asks for [`Authenticator::caller`], which caches what the [`RightsReader`] finds.
 //! 3. `GuardedServices` checks each operation against that caller's grants.
 
 mod link_passwords;
+mod link_reads;
 mod refusals;
 
 use std::sync::Arc;
@@ -13,29 +14,30 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use kepler_api::ChosenId;
 use kepler_records::keys::KeyAlias;
-use kepler_records::keys::temporary::read_only;
+use kepler_records::rights::Rights;
 use kepler_store::Store;
-use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Owner, Right};
+use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::RestoredSecret;
 
-use super::folders::SharedFolders;
 use super::key_records::KeyRecords;
 use super::known::{ChosenKey, KnownKeys};
 use super::links::Links;
 use super::passwords::Passwords;
+use super::rights::RightsReader;
 use super::secrets::Secrets;
 use crate::ReadError;
-use crate::storage::Records;
+use crate::storage::{Names, Records};
 
 /// Identifies callers for the gateways.
 pub struct Authenticator {
     pub(super) store: Store,
+    pub(super) names: Arc<Names>,
     pub(super) records: Records,
     pub(super) known: Arc<KnownKeys>,
     pub(super) passwords: Arc<Passwords>,
     pub(super) secrets: Arc<Secrets>,
     pub(super) key_records: Arc<KeyRecords>,
-    pub(super) shared_folders: Arc<SharedFolders>,
+    pub(super) rights: Arc<RightsReader>,
     pub(super) links: Arc<Links>,
 }
 
@@ -96,82 +98,75 @@ impl Authenticator {
 
     /// The permissions of a key; `None` if it is unknown or has ended for any reason. It does not check the key's secret.
     pub async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
-        let now = self.store.now();
-        if let Some(known) = self.known.caller(id, now) {
-            return Ok(known);
+        Ok(self.presented(id).await?.map(|rights| rights.caller()))
+    }
+
+    /// The same with all that is known of the key.
+    pub(crate) async fn presented(&self, id: &KeyId) -> Result<Option<Arc<Rights>>, ReadError> {
+        match self.known.rights(id, self.store.now()) {
+            Some(known) => Ok(known),
+            None => self.admit(id).await,
         }
-        if id.kind() == KeyKind::Link {
-            // This binds a link of an earlier release, or revokes it if its target is missing.
-            self.links.bind_stored(id).await;
-        }
-        let key = self.key(id).await?;
-        let caller = key.as_ref().map(Key::caller);
-        if let Some(owner) = key.and_then(|key| key.owner) {
-            self.known.learn_owner(id, owner);
-        }
-        self.known.learn(id, caller.clone(), now);
-        Ok(caller)
+    }
+
+    fn admit<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Arc<Rights>>, ReadError>> {
+        Box::pin(async move {
+            let now = self.store.now();
+            if id.kind() == KeyKind::Link {
+                // This binds a link of an earlier release, or revokes it if its target is missing.
+                self.links.bind_stored(id).await;
+            }
+            let rights = self.rights.current(id).await?.map(Arc::new);
+            if let Some(rights) = &rights {
+                self.known.note_use(id);
+                if let Some(owner) = rights.owner() {
+                    self.known.learn_owner(id, owner.clone());
+                }
+            }
+            self.known.learn(id, rights.clone(), now);
+            Ok(rights)
+        })
     }
 
     /// The permissions that everybody has.
     pub fn public(&self) -> BoxFuture<'_, Result<Vec<Grant>, ReadError>> {
-        Box::pin(async move {
-            let now = self.store.now();
-            if let Some(known) = self.known.public(now) {
-                return Ok(known);
-            }
-            let mut grants = Vec::new();
-            for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
-                match self.key(&stored.key).await {
-                    // Its creator's key is undecodable.
-                    Err(ReadError::Undecodable(_)) => {}
-                    key => grants.extend(key?.into_iter().flat_map(|key| key.grants)),
-                }
-            }
-            self.known.learn_public(grants.clone(), now);
-            Ok(grants)
-        })
+        Box::pin(
+            async move { Ok(self.public_keys().await?.iter().flat_map(Rights::grants).cloned().collect()) },
+        )
     }
 
-    /// A key, unless it or one of its creators is revoked or expired. A link also ends with its file or folder.
-    /// What a user's device has made ends with the user, not with the device.
-    /// The `grants` of a user's key are those that it has now.
-    pub(crate) fn key<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Key>, ReadError>> {
-        Box::pin(async move {
-            let is_temporary = self.key_records.temporary_key(id).is_some();
-            let Some(key) = self.key_records.valid_key(id).await? else { return Ok(None) };
-            let key = self.in_force(Box::pin(self.links.with_selection(key)).await?).await?;
-            if is_temporary {
-                return Ok(key.map(|key| Key { grants: read_only(key.grants), ..key }));
-            }
-            Ok(key)
-        })
-    }
-
-    /// A key with the grants that it has now, unless it has ended with its user, its creator or its target.
-    pub(super) async fn in_force(&self, mut key: Key) -> Result<Option<Key>, ReadError> {
-        if let Some(owner) = &key.owner {
-            let Some(person) = self.shared_folders.person(owner).await? else { return Ok(None) };
-            let Some(grants) = person.grants_of(&key) else { return Ok(None) };
-            key.grants = grants;
-            key.owner = Some(Owner { epoch: person.user.epoch, ..owner.clone() });
+    /// The public keys that are in force.
+    pub(crate) async fn public_keys(&self) -> Result<Arc<[Rights]>, ReadError> {
+        let now = self.store.now();
+        if let Some(known) = self.known.public(now) {
+            return Ok(known);
         }
-        // A device needs no grant to manage its user's account. Any other key ends with its last grant.
-        let is_useful = key.is_device() || !key.grants.is_empty();
-        Ok((is_useful
-            && self.key_records.has_valid_creators(&key).await?
-            && self.links.has_targets(&key).await?)
-            .then_some(key))
+        let mut public = Vec::new();
+        for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
+            match self.rights.current(&stored.key).await {
+                // Its creator's key is undecodable.
+                Err(ReadError::Undecodable(_)) => {}
+                rights => public.extend(rights?),
+            }
+        }
+        let public = Arc::<[Rights]>::from(public);
+        self.known.learn_public(public.clone(), now);
+        Ok(public)
+    }
+
+    /// What a key may do now, without the cache; `None` if it is unknown or has ended.
+    pub(crate) async fn rights(&self, id: &KeyId) -> Result<Option<Rights>, ReadError> {
+        self.rights.current(id).await
     }
 
     /// Whether a caller that had admin permission on the whole store still has it.
     pub(crate) async fn is_still_admin(&self, caller: &CallerId) -> Result<bool, ReadError> {
         let Some(id) = caller.key() else { return Ok(true) };
-        Ok(self.key(id).await?.is_some_and(|key| key.caller().may_all(Right::Admin, "")))
+        Ok(self.rights(id).await?.is_some_and(|rights| rights.caller().may_all(Right::Admin, "")))
     }
 
     pub(super) async fn is_valid_issuer(&self, issuer: &CallerId) -> Result<bool, ReadError> {
         let Some(id) = issuer.key() else { return Ok(true) };
-        Ok(self.key(id).await?.is_some())
+        Ok(self.rights(id).await?.is_some())
     }
 }

@@ -3,6 +3,7 @@
 mod aliases;
 mod shares;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kepler_api as api;
@@ -21,6 +22,7 @@ use super::key_records::KeyRecords;
 use super::known::KnownKeys;
 use super::links::Links;
 use super::passwords::Passwords;
+use super::rights::RightsReader;
 use super::secrets::Secrets;
 use crate::storage::{Names, Procedures, Records};
 use crate::{Limits, ReadError, WriteError, random};
@@ -50,6 +52,7 @@ pub(crate) struct KeyIssuer {
     pub(super) passwords: Arc<Passwords>,
     pub(super) secrets: Arc<Secrets>,
     pub(super) key_records: Arc<KeyRecords>,
+    pub(super) rights: Arc<RightsReader>,
     pub(super) links: Arc<Links>,
     pub(super) authenticator: Arc<Authenticator>,
 }
@@ -160,7 +163,7 @@ impl KeyIssuer {
             // `has_ended` checks only the expiry.
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.key_records.is_revoked(&key.id).await?,
-                false => match self.authenticator.key(&key.id).await {
+                false => match self.rights.current(&key.id).await {
                     Err(
                         ReadError::Undecodable(_)
                         | ReadError::NoQuorum { .. }
@@ -172,8 +175,8 @@ impl KeyIssuer {
             if !is_revoked {
                 let used = self.key_records.last_used(&key.id).await?;
                 // A link whose selection cannot be read is listed too, so that it can be revoked.
-                let selected =
-                    self.links.selection(&key).await.ok().flatten().map(|selection| selection.0.len());
+                let credential = self.rights.decode(key.clone()).await.ok();
+                let selected = credential.and_then(|credential| credential.items().map(BTreeMap::len));
                 let access_key = aliases.remove(&key.id);
                 keys.push(api::KeyInfo { selected, access_key, ..api::KeyInfo::new(key, used) });
             }

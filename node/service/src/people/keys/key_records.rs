@@ -1,7 +1,6 @@
 //! Reads, revokes and deletes the records of keys.
 //!
-//! A key is *valid* while it is neither revoked nor expired. That is not enough to accept it: the authenticator also checks its
-//! user, its creators and its targets.
+//! That a key is not revoked is not enough to accept it: see [`rights`](super::rights).
 
 mod temporary;
 
@@ -28,9 +27,6 @@ use crate::{MissingResource, ReadError, WriteError};
 /// How long an expired key or an ended link is still listed.
 const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
-/// The longest chain of keys that were created by one another.
-pub(super) const MAX_CREATORS: usize = 8;
-
 /// The stored keys with their revocations, and the temporary keys of this node.
 pub struct KeyRecords {
     pub(super) store: Store,
@@ -42,10 +38,10 @@ pub struct KeyRecords {
 }
 
 impl KeyRecords {
-    /// A key that is neither revoked nor expired, whatever became of its creator.
-    pub(super) async fn valid_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+    /// A key as it was created, unless it is revoked.
+    pub(super) async fn unrevoked_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         if let Some(held) = self.current_temporary_key(id).await? {
-            return Ok(Some(held.key).filter(|key| !key.has_ended(wall_clock())));
+            return Ok(Some(held.key));
         }
         if self.is_revoked(id).await? {
             return Ok(None);
@@ -55,7 +51,7 @@ impl KeyRecords {
             None if self.records.get::<Revocation>(id).await?.is_none() => self.records.get(id).await?,
             known => known,
         };
-        Ok(stored.map(|stored| stored.value).filter(|key| key.id == *id && !key.has_ended(wall_clock())))
+        Ok(stored.map(|stored| stored.value).filter(|key| key.id == *id))
     }
 
     /// A key as it was created, whether or not it is in force.
@@ -78,33 +74,6 @@ impl KeyRecords {
             Some(key) => Some(key.value.author()).filter(|name| !name.is_empty()),
             None => self.records.get_local::<Author>(id).await?.map(|author| author.value.0),
         })
-    }
-
-    /// Whether the keys that led to `key` are valid, and not too many. Their chain ends at the API token or at the key's user.
-    pub(super) async fn has_valid_creators(&self, key: &Key) -> Result<bool, ReadError> {
-        let mut creator = key.made_by.key().cloned();
-        let user = key.owner.as_ref().map(|owner| &owner.id);
-        for _ in 0..MAX_CREATORS {
-            let Some(id) = creator.filter(|id| Some(id) != user) else { return Ok(true) };
-            let Some(key) = self.valid_key(&id).await? else { return Ok(false) };
-            creator = key.made_by.key().cloned();
-        }
-        Ok(false)
-    }
-
-    /// Whether this node knows that a key, or one of its creators, is revoked. Expiry does not count.
-    pub(crate) async fn is_chain_revoked(&self, id: &KeyId) -> Result<bool, ReadError> {
-        let mut id = id.clone();
-        for _ in 0..=MAX_CREATORS {
-            // The key is read first, because a revocation deletes it.
-            let stored = self.records.get_local::<Key>(&id).await?;
-            if self.is_revoked(&id).await? {
-                return Ok(true);
-            }
-            let Some(CallerId::Key(creator)) = stored.map(|stored| stored.value.made_by) else { break };
-            id = creator;
-        }
-        Ok(false)
     }
 
     /// Whether a key is revoked, by this node's catalog.

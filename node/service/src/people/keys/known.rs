@@ -10,8 +10,9 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_records::keys::MasterSecrets;
 use kepler_records::keys::temporary::TemporaryKeys;
+use kepler_records::rights::Rights;
 use kepler_records::sharing::person::Person;
-use kepler_types::access::{Caller, Grant, KeyId, Owner, User};
+use kepler_types::access::{KeyId, Owner, User};
 use kepler_types::time::{Instant, UnixMillis};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -46,8 +47,8 @@ struct KeyCaches {
     /// The generation of the master secret under which the rest was cached.
     generation: u64,
     temporary: TemporaryKeys,
-    public: Option<(Instant, Vec<Grant>)>,
-    callers: LruCache<KeyId, (Instant, Option<Caller>)>,
+    public: Option<(Instant, Arc<[Rights]>)>,
+    rights: LruCache<KeyId, (Instant, Option<Arc<Rights>>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
     chosen: LruCache<ChosenId, (Instant, ChosenKey)>,
     used: LruCache<KeyId, KeyUsage>,
@@ -66,7 +67,7 @@ impl Default for KeyCaches {
             generation: 0,
             temporary: TemporaryKeys::default(),
             public: None,
-            callers: LruCache::new(MOST),
+            rights: LruCache::new(MOST),
             key_secrets: LruCache::new(MOST),
             chosen: LruCache::new(MOST),
             used: LruCache::new(MOST),
@@ -146,29 +147,31 @@ impl KnownKeys {
         self.0.lock().chosen.insert(name.clone(), (now, chosen));
     }
 
-    pub fn public(&self, now: Instant) -> Option<Vec<Grant>> {
+    /// The public keys that are in force.
+    pub fn public(&self, now: Instant) -> Option<Arc<[Rights]>> {
         let known = self.0.lock();
-        known.public.as_ref().filter(|(at, _)| is_fresh(*at, now)).map(|(_, grants)| grants.clone())
+        known.public.as_ref().filter(|(at, _)| is_fresh(*at, now)).map(|(_, public)| public.clone())
     }
 
-    pub fn learn_public(&self, grants: Vec<Grant>, now: Instant) {
-        self.0.lock().public = Some((now, grants));
+    pub fn learn_public(&self, public: Arc<[Rights]>, now: Instant) {
+        self.0.lock().public = Some((now, public));
     }
 
     /// A key's permissions: `None` on a cache miss, and `Some(None)` if the key was refused.
-    pub fn caller(&self, id: &KeyId, now: Instant) -> Option<Option<Caller>> {
+    pub fn rights(&self, id: &KeyId, now: Instant) -> Option<Option<Arc<Rights>>> {
         let mut known = self.0.lock();
-        known.callers.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, caller)| caller.clone())
+        known.rights.get(id).filter(|(at, _)| is_fresh(*at, now)).map(|(_, rights)| rights.clone())
     }
 
-    /// Also notes that the key is used.
-    pub fn learn(&self, id: &KeyId, caller: Option<Caller>, now: Instant) {
+    pub fn learn(&self, id: &KeyId, rights: Option<Arc<Rights>>, now: Instant) {
+        self.0.lock().rights.insert(id.clone(), (now, rights));
+    }
+
+    /// Notes that a key was presented and accepted.
+    pub fn note_use(&self, id: &KeyId) {
         let mut known = self.0.lock();
-        if caller.is_some() {
-            let written = known.used.peek(id).and_then(|used| used.written);
-            known.used.insert(id.clone(), KeyUsage { last: wall_clock(), written });
-        }
-        known.callers.insert(id.clone(), (now, caller));
+        let written = known.used.peek(id).and_then(|used| used.written);
+        known.used.insert(id.clone(), KeyUsage { last: wall_clock(), written });
     }
 
     pub fn owner(&self, id: &KeyId) -> Option<Owner> {
@@ -199,7 +202,7 @@ impl KnownKeys {
     /// A key was created or restored here.
     pub fn forget(&self, id: &KeyId) {
         let mut known = self.0.lock();
-        known.callers.remove(id);
+        known.rights.remove(id);
         known.key_secrets.remove(id);
         known.chosen.clear();
         known.public = None;
@@ -208,7 +211,7 @@ impl KnownKeys {
     /// Drops all cached permissions, for a change that can affect many keys. The secrets stay cached.
     pub fn forget_permissions(&self) {
         let mut known = self.0.lock();
-        known.callers.clear();
+        known.rights.clear();
         known.people.clear();
         known.public = None;
     }
@@ -254,28 +257,30 @@ mod tests {
             KeyId::new(KeyKind::Key, std::array::from_fn(|at| (number >> (at % 4 * 4)) as u8 & 15))
         };
         for number in 0..=MOST {
-            known.learn(&id(number), Some(Caller::root()), Instant::ZERO);
+            known.learn(&id(number), None, Instant::ZERO);
+            known.note_use(&id(number));
             known.learn_key_secret(&id(number), String::new(), Instant::ZERO);
-            assert!(known.caller(&id(0), Instant::ZERO).is_some());
+            assert!(known.rights(&id(0), Instant::ZERO).is_some());
             assert!(known.key_secret(&id(0), Instant::ZERO).is_some());
         }
-        assert_eq!(known.caller(&id(1), Instant::ZERO), None);
+        assert!(known.rights(&id(1), Instant::ZERO).is_none());
         let known = known.0.lock();
-        assert_eq!([known.callers.len(), known.key_secrets.len(), known.used.len()], [MOST; 3]);
+        assert_eq!([known.rights.len(), known.key_secrets.len(), known.used.len()], [MOST; 3]);
     }
 
     #[test]
     fn what_was_read_is_relied_on_for_a_moment_and_a_key_is_noted_once_an_hour() {
         let (known, id) = (KnownKeys::default(), KeyId::new(KeyKind::Key, [0; RANDOM]));
         let at = |secs: u64| Instant::ZERO + Duration::from_secs(secs);
-        assert_eq!(known.caller(&id, at(0)), None);
-        known.learn(&id, Some(Caller::root()), at(0));
-        assert_eq!(known.caller(&id, at(0)), Some(Some(Caller::root())));
-        assert_eq!(known.caller(&id, at(1)), None, "it may have been revoked");
+        assert!(known.rights(&id, at(0)).is_none());
+        known.learn(&id, None, at(0));
+        known.note_use(&id);
+        assert!(known.rights(&id, at(0)).is_some());
+        assert!(known.rights(&id, at(1)).is_none(), "it may have changed");
         assert_eq!(known.unwritten(at(5)), std::slice::from_ref(&id));
         assert_eq!(known.unwritten(at(3_600)), []);
         assert_eq!(known.unwritten(at(3_605)), std::slice::from_ref(&id));
         known.forget(&id);
-        assert_eq!(known.caller(&id, at(0)), None);
+        assert!(known.rights(&id, at(0)).is_none());
     }
 }

@@ -1,39 +1,40 @@
 //! Ends a share link with its file or folder.
 //!
-//! A link is *bound* to the identity of each target ([`Version::file`]); that of a folder is its marker's. It works only
+//! A link is *bound* to the identity of each target (`Version::file`); that of a folder is its marker's. It works only
 //! while every target still has that identity. No delete or move has to know about links, so none can forget them.
-//! Only [an editor's save](super::saves) binds a link to another file. A selection ends only with its last item.
-//! A link is a key, so it also ends when it expires or is revoked, and with its creator or its user's permission to share.
-//! Signing out ends no link.
-//! `Authenticator::key` checks all of these. The sweep only records, as a revocation, that a link has lost its target.
+//! Only [an editor's save](super::saves) binds a link to another file.
+//!
+//! [`kepler_records::rights`] decides whether a link has ended. The sweep only records, as a revocation, that it has lost
+//! its target.
 //!
 //! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
 //! nodes alike, and are bound once the last member is upgraded.
 
 mod ended_links;
-mod selections;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::keys::{EditorSave, EditorSaves, LinkSelection, bind_link};
-use kepler_types::access::{Caller, Key, KeyId, KeyKind, Right};
+use kepler_records::rights::{Credential, Ended, Facts, rights};
+use kepler_types::access::{Grant, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::{FileTracking, Revocation};
 use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::record::{EncodedRecord, Singleton};
-use kepler_types::version::Version;
 use tracing::{debug, info};
 
 use super::key_records::KeyRecords;
 use super::known::KnownKeys;
+use super::rights::{AT_ONCE, RightsReader};
 use crate::storage::{Names, Procedures, Records};
-use crate::{Limits, ListQuery, ReadError, WriteError};
+use crate::{Limits, ListQuery, MissingResource, ReadError, WriteError};
 
 /// The targets of share links.
 pub(crate) struct Links {
@@ -43,58 +44,23 @@ pub(crate) struct Links {
     pub(super) limits: Limits,
     pub(super) known: Arc<KnownKeys>,
     pub(super) key_records: Arc<KeyRecords>,
+    pub(super) rights: Arc<RightsReader>,
     /// Whether the links of earlier releases have been bound.
     pub(super) has_bound_links: AtomicBool,
 }
 
 impl Links {
-    /// Whether a link's targets are still there, by this node's catalog. A majority is asked before the answer is no.
-    pub(super) async fn has_targets(&self, key: &Key) -> Result<bool, ReadError> {
-        for (name, file) in &key.bound() {
-            let is_here = self.names.local_head(name).await?.is_some_and(|head| identity(&head) == *file);
-            // `Local` still asks the replicas. It only permits a local answer if there is no majority.
-            if !is_here && self.file_at(name, Consistency::Local).await?.as_ref() != Some(file) {
-                return Ok(false);
+    /// The present identities of the `names` of a new selection, which must exist.
+    pub(super) async fn select(&self, names: BTreeSet<Name>) -> Result<LinkSelection, WriteError> {
+        self.names.requires(level::SHARING).await?;
+        self.key_records.track_files().await?;
+        let items = stream::iter(names).map(|name| async move {
+            match self.identify(&name).await? {
+                Some(file) => Ok((name, file)),
+                None => Err(WriteError::NotFound(MissingResource::Name(name))),
             }
-        }
-        Ok(true)
-    }
-
-    /// Checks after a read that a link's targets are unchanged. An identity is never reused, so the data was shared when
-    /// it was read. If the link has read a `version` of a target, that version's identity is compared.
-    pub(crate) fn confirm_read<'a>(
-        &'a self,
-        id: &'a KeyId,
-        caller: &'a Caller,
-        version: Option<&'a Version>,
-    ) -> BoxFuture<'a, Result<bool, ReadError>> {
-        Box::pin(self.confirm_read_unboxed(id, caller, version))
-    }
-
-    async fn confirm_read_unboxed(
-        &self,
-        id: &KeyId,
-        caller: &Caller,
-        version: Option<&Version>,
-    ) -> Result<bool, ReadError> {
-        let Some(key) = self.key_records.valid_key(id).await? else { return Ok(false) };
-        let mut targets = key.bound();
-        match (self.selection(&key).await?, version) {
-            (Some(selection), Some(version)) => targets.extend(selection.covering(&version.name)),
-            (Some(selection), None) => self.confirm_selection(caller, selection).await?,
-            (None, _) if LinkSelection::applies_to(&key) => return Ok(false),
-            (None, _) => {}
-        }
-        for (name, file) in &targets {
-            let found = match version.filter(|version| version.name == *name) {
-                Some(version) => Some(identity(version)),
-                None => self.file_at(name, Consistency::Local).await?,
-            };
-            if found.as_ref() != Some(file) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        });
+        Ok(LinkSelection(items.buffered(AT_ONCE).try_collect().await?))
     }
 
     /// Binds a link to those of its unbound targets that exist. The others are bound when they are first seen.
@@ -140,7 +106,7 @@ impl Links {
         let mut result = Ok(());
         for link in self.own_links().await? {
             result = result.and(self.try_bind_stored(&link.id).await);
-            result = result.and(self.revoke_if_ended(&link).await);
+            result = result.and(self.revoke_if_ended(link).await);
         }
         result
     }
@@ -155,40 +121,41 @@ impl Links {
             .collect())
     }
 
-    async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {
-        if self.key_records.is_revoked(&link.id).await?
-            || !self.has_lost_target(link).await?
-            || self.may_follow_save(link).await?
-        {
+    async fn revoke_if_ended(&self, link: Key) -> Result<(), WriteError> {
+        let id = link.id.clone();
+        if self.key_records.is_revoked(&id).await? {
+            return Ok(());
+        }
+        let link = self.rights.decode(link).await?;
+        if !self.has_lost_target(&link).await? || self.may_follow_save(&link).await? {
             return Ok(());
         }
         // A save may have rebound the link since the sweep read it.
-        match self.records.get::<Key>(&link.id).await? {
-            Some(stored) if self.has_lost_target(&stored.value).await? => self.end_link(&link.id).await,
-            _ => Ok(()),
+        let Some(stored) = self.records.get::<Key>(&id).await? else { return Ok(()) };
+        if self.has_lost_target(&self.rights.decode(stored.value).await?).await? {
+            self.end_link(&id).await?;
         }
+        Ok(())
     }
 
-    /// Whether a majority knows that a link has lost a target, or all of its selection.
-    async fn has_lost_target(&self, link: &Key) -> Result<bool, ReadError> {
-        if self.has_lost_selection(link).await? {
-            return Ok(true);
-        }
-        if self.has_targets(link).await? {
+    /// Whether a majority confirms that a link has lost a target, or all of its selection.
+    async fn has_lost_target(&self, link: &Credential) -> Result<bool, ReadError> {
+        let is_lost = |facts: &Facts| rights(link, facts).is_err_and(|ended| ended == Ended::TargetLost);
+        let mut facts = self.rights.facts(link).await?;
+        if !is_lost(&facts) {
             return Ok(false);
         }
-        for (name, file) in &link.bound() {
-            if self.file_at(name, Consistency::Majority).await?.as_ref() != Some(file) {
-                return Ok(true);
-            }
+        facts.identities.clear();
+        for name in link.key().bound().into_keys().chain(link.shared().into_keys()) {
+            let found = self.rights.identity_at(&name, Consistency::Majority).await?;
+            facts.identities.extend(found.map(|found| (name, found)));
         }
-        Ok(false)
+        Ok(is_lost(&facts))
     }
 
     /// Whether one of a link's files may be in the middle of an editor's save.
-    async fn may_follow_save(&self, link: &Key) -> Result<bool, ReadError> {
-        let mut targets = link.bound();
-        targets.extend(self.selection(link).await?.unwrap_or_default().0);
+    async fn may_follow_save(&self, link: &Credential) -> Result<bool, ReadError> {
+        let targets = link.shared();
         // The first step is stored only after its move.
         for name in targets.keys() {
             let survivors = self.names.survivors(name).await?;
@@ -213,11 +180,11 @@ impl Links {
         let mut link = stored.value.clone();
         self.bind(&mut link).await?;
         // What an earlier release shared and is missing now was moved or deleted.
-        let caller = link.caller();
-        if stored.value.targets.is_none()
-            && link.targets.is_some()
-            && link.unbound().any(|name| caller.may(Right::Read, &name))
-        {
+        let is_read = |name: Name| {
+            let reads = |grant: &Grant| matches!(grant.right, Right::Read | Right::Get | Right::Admin);
+            link.grants.iter().any(|grant| grant.on == name.as_str() && reads(grant))
+        };
+        if stored.value.targets.is_none() && link.targets.is_some() && link.unbound().any(is_read) {
             return self.key_records.revoke_key(id, None).await;
         }
         if link != stored.value {
@@ -243,7 +210,7 @@ impl Links {
 
     /// The identity of a file or folder, if it exists. A folder that is only a prefix of names gets a marker.
     async fn identify(&self, name: &Name) -> Result<Option<String>, WriteError> {
-        let found = self.file_at(name, Consistency::Majority).await?;
+        let found = self.rights.identity_at(name, Consistency::Majority).await?;
         if found.is_some() || !name.is_folder() {
             return Ok(found);
         }
@@ -259,23 +226,9 @@ impl Links {
             .await
         {
             Err(WriteError::PreconditionFailed { .. }) => {
-                Ok(self.file_at(name, Consistency::Majority).await?)
+                Ok(self.rights.identity_at(name, Consistency::Majority).await?)
             }
             written => Ok(Some(written?.to_string())),
         }
     }
-
-    /// The identity of what is under a name now.
-    async fn file_at(&self, name: &Name, least: Consistency) -> Result<Option<String>, ReadError> {
-        match self.names.survivor(name, None, least).await {
-            Ok((head, _)) => Ok(Some(identity(&head))),
-            Err(ReadError::NotFound(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-}
-
-/// The identity of a version's file, as a link stores it.
-fn identity(version: &Version) -> String {
-    version.file().to_string()
 }

@@ -10,6 +10,7 @@ use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::keys::{SignInIssuer, spend_sign_in};
+use kepler_records::rights::{Credential, Ended, MAX_CREATORS};
 use kepler_types::access::{CallerId, Key, KeyId, KeyKind};
 use kepler_types::key_records::SignIn;
 use kepler_types::time::UnixMillis;
@@ -18,8 +19,9 @@ use tracing::info;
 use super::authenticator::Authenticator;
 use super::crypto::Purpose;
 use super::issuer::{KeyIssuer, Maker};
-use super::key_records::{KeyRecords, MAX_CREATORS};
+use super::key_records::KeyRecords;
 use super::known::KnownKeys;
+use super::rights::RightsReader;
 use super::secrets::Secrets;
 use crate::storage::{Names, Procedures, Records};
 use crate::{ReadError, WriteError};
@@ -62,6 +64,7 @@ pub struct SignInCodes {
     pub(super) known: Arc<KnownKeys>,
     pub(super) secrets: Arc<Secrets>,
     pub(super) key_records: Arc<KeyRecords>,
+    pub(super) rights: Arc<RightsReader>,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) issuer: Arc<KeyIssuer>,
 }
@@ -77,7 +80,7 @@ impl SignInCodes {
     ) -> Result<api::CreatedSignIn, SignInError> {
         let key = self.issuer.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
         let by = key.made_by.clone();
-        if !self.key_records.has_valid_creators(&key).await? {
+        if self.rights.of(&Credential::new(key.clone(), None)).await?.err() == Some(Ended::CreatorEnded) {
             let why = format!(
                 "{by} is the last of {MAX_CREATORS} keys that created one another: use an earlier one"
             );
@@ -119,7 +122,7 @@ impl SignInCodes {
         {
             return Err(SignInError::Invalid);
         }
-        if expires <= wall_clock() || self.authenticator.in_force(key.clone()).await?.is_none() {
+        if expires <= wall_clock() || self.rights.of(&Credential::new(key.clone(), None)).await?.is_err() {
             return Err(SignInError::Invalid);
         }
         if let Some(owner) = &key.owner {

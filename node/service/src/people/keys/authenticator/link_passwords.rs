@@ -35,6 +35,6 @@ impl Authenticator {
         if !master.is_some_and(|master| is_same(&master.derive(Purpose::Locked, id), secret)) {
             return Ok(None);
         }
-        Ok(self.key(id).await?.and_then(|key| key.password))
+        Ok(self.rights(id).await?.and_then(|rights| rights.stored().password))
     }
 }

@@ -41,13 +41,14 @@ impl SharedFolders {
         let mut scan = self.records.scan::<SharedFolder>().boxed().await?;
         for stored in scan.records {
             let mut folder = stored.value;
-            if folder.members.get(&user.id).is_some_and(Participant::has_access) {
+            let Some(member) = folder.members.get(&user.id) else { continue };
+            if member.has_access() {
                 folder.latest.until = match self.deleted_at(&folder, Consistency::Local).boxed().await {
                     Err(ReadError::NoQuorum { .. }) => Some(UnixMillis(0)),
                     time => time?,
                 };
-                folders.push(folder);
             }
+            folders.push(folder);
         }
         let person = Arc::new(Person::new(user, &folders));
         // It may be the record of their home, which would then go by its original name.

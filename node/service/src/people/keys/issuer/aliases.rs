@@ -25,7 +25,7 @@ impl KeyIssuer {
         self.names.catch_up().await?;
         let previous = self.records.get::<KeyAlias>(&access_key).await?.map(|alias| alias.value.key);
         if let Some(previous) = &previous
-            && self.authenticator.key(previous).await?.is_some()
+            && self.rights.current(previous).await?.is_some()
         {
             return Err(taken());
         }

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
-use kepler_types::access::{Key, KeyId, KeyKind};
+use kepler_records::keys::LinkSelection;
+use kepler_types::access::{Grant, Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 use tracing::{info, warn};
@@ -17,7 +18,8 @@ use crate::{MissingResource, WriteError};
 impl KeyIssuer {
     /// A link of `maker` with its secret, also one that has expired.
     pub(crate) async fn show_link(&self, id: &KeyId, maker: &Maker) -> Result<api::CreatedKey, WriteError> {
-        self.with_secret(self.link_of(id, maker).await?).await
+        let (link, grants) = self.link_of(id, maker).await?;
+        Ok(api::CreatedKey { grants, ..self.with_secret(link).await? })
     }
 
     /// Sets when a link of `maker` expires.
@@ -27,17 +29,17 @@ impl KeyIssuer {
         change: api::ShareChange,
         maker: &Maker,
     ) -> Result<api::CreatedKey, WriteError> {
-        let link = self.link_of(id, maker).await?;
+        let (link, grants) = self.link_of(id, maker).await?;
         let expires = expiry(wall_clock(), change.expires_in_secs, maker.until);
         let extend = move |stored: Option<Key>| Some(Key { expires, ..stored? });
         self.procedures.change(id.clone(), extend).await?.ok_or_else(|| unknown(id))?;
         self.known.forget(id);
         info!(key = %id, by = %maker.id, "changed the expiry of a link");
-        self.with_secret(Key { expires, ..link }).await
+        Ok(api::CreatedKey { grants, expires, ..self.with_secret(link).await? })
     }
 
     /// A link of `maker` with the grants that it has now, if nothing but its expiry has ended it.
-    async fn link_of(&self, id: &KeyId, maker: &Maker) -> Result<Key, WriteError> {
+    async fn link_of(&self, id: &KeyId, maker: &Maker) -> Result<(Key, Vec<Grant>), WriteError> {
         let stored = self.records.get::<Key>(id).await?.ok_or_else(|| unknown(id))?.value;
         let is_own = stored.made_by == maker.id
             || stored.owner.as_ref().is_some_and(|owner| maker.id.key() == Some(&owner.id));
@@ -48,8 +50,10 @@ impl KeyIssuer {
             let why = "this device is signed in for a shorter time than the link lasts: use another device";
             return Err(WriteError::Denied(why.to_owned()));
         }
-        let link = self.authenticator.in_force(self.links.with_selection(stored).await?).await?;
-        link.ok_or(WriteError::NotFound(MissingResource::LinkTarget))
+        let unexpired = self.rights.decode(Key { expires: None, ..stored.clone() }).await?;
+        let rights = self.rights.of(&unexpired).await?;
+        let rights = rights.map_err(|_| WriteError::NotFound(MissingResource::LinkTarget))?;
+        Ok((stored, rights.grants().to_vec()))
     }
 
     /// Creates a link that reads `names`, which must exist. `new` has the grant `LinkSelection::placeholder`.
@@ -67,7 +71,7 @@ impl KeyIssuer {
             }
             return Err(error);
         }
-        Ok(api::CreatedKey { grants: selection.grants(), ..link })
+        Ok(api::CreatedKey { grants: LinkSelection::grants(&selection.0), ..link })
     }
 }
 

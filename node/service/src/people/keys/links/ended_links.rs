@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
+use kepler_records::rights::Ended;
 use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
@@ -56,26 +57,21 @@ impl Links {
         Ok(is_ended)
     }
 
-    /// A stored link, if it has lost its targets by this node's catalog.
+    /// A stored link, if it has lost its targets.
     async fn as_ended(&self, link: Key) -> Result<Option<EndedLink>, ReadError> {
         // An expired link is among the other keys until the sweep revokes it.
         if link.has_ended(wall_clock()) && !self.key_records.is_revoked(&link.id).await? {
             return Ok(None);
         }
         // So is a link whose selection cannot be read.
-        let Ok(selection) = self.selection(&link).await else { return Ok(None) };
-        let has_lost_selection = match &selection {
-            Some(selection) => self.remaining(selection).await?.0.is_empty(),
-            None => false,
-        };
-        if !has_lost_selection && self.has_targets(&link).await? {
+        let Ok(link) = self.rights.decode(link).await else { return Ok(None) };
+        if self.rights.of(&link).await?.err() != Some(Ended::TargetLost) {
             return Ok(None);
         }
-        let selected = selection.as_ref().map(|selection| selection.0.len());
-        let targets = selection.map_or_else(|| link.bound(), |selection| selection.0);
-        let last_used = self.key_records.last_used(&link.id).await?;
-        let info = api::KeyInfo { selected, ..api::KeyInfo::new(link, last_used) };
-        Ok(Some(EndedLink { info, targets }))
+        let selected = link.items().map(BTreeMap::len);
+        let last_used = self.key_records.last_used(&link.key().id).await?;
+        let info = api::KeyInfo { selected, ..api::KeyInfo::new(link.key().clone(), last_used) };
+        Ok(Some(EndedLink { info, targets: link.shared() }))
     }
 
     /// Deletes the links that ended long ago, and the oldest of a maker that has too many.

@@ -37,10 +37,11 @@ impl Sessions {
 
     async fn end_setup_key(&self, id: &KeyId) -> Result<(), WriteError> {
         // What has ended with a revoked key must not come back.
-        let Some(setup) = self.authenticator.key(id).await? else { return Ok(()) };
-        self.pass_to_issuer::<Key>(&setup, |key| &mut key.made_by).await?;
-        self.pass_to_issuer::<Entry>(&setup, |invitation| &mut invitation.made_by).await?;
-        self.pass_to_issuer::<WelcomeIssuer>(&setup, |issuer| &mut issuer.0).await?;
+        let Some(rights) = self.authenticator.rights(id).await? else { return Ok(()) };
+        let setup = rights.stored();
+        self.pass_to_issuer::<Key>(setup, |key| &mut key.made_by).await?;
+        self.pass_to_issuer::<Entry>(setup, |invitation| &mut invitation.made_by).await?;
+        self.pass_to_issuer::<WelcomeIssuer>(setup, |issuer| &mut issuer.0).await?;
         self.key_records.revoke_key(id, None).await?;
         info!(key = %id, "ended the key of a setup link, since an admin has signed in");
         Ok(())
