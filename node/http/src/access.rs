@@ -154,11 +154,11 @@ pub async fn identify(
             .and_then(|holder| narrowed(holder, &subject))
             .ok_or_else(expired)?,
         PresentedCredentials::Nothing => {
-            let grants = authenticator.public().await?;
-            if grants.is_empty() {
+            let anonymous = authenticator.anonymous().await?;
+            if anonymous.grants.is_empty() {
                 return Err(unauthorized("this call needs the header Authorization: Bearer TOKEN"));
             }
-            Caller { grants, ..nobody() }
+            anonymous
         }
     };
     if !arrival.admits(&caller) {

@@ -60,7 +60,7 @@ pub(crate) async fn get(mut call: Call, params: GetArchive) -> Result<Response, 
             let part = if range && has_body { conditions::part(&call.headers, length)? } else { None };
             if has_body {
                 let bytes = archive.into_stream(part.clone().unwrap_or(0..length));
-                let bytes = call.services.until_revoked(bytes);
+                let bytes = call.services.guard_archive(bytes, &folder, selection.as_deref());
                 response = warp::reply::stream(body::download(bytes)).into_response();
             }
             // A browser shows its user no header.

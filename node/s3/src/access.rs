@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kepler_http::access::AccessControl;
 use kepler_http::guard::{Arrival, HOME_ONLY, Initiator};
 use kepler_service::{Body, ChosenKey, Freshness, GuardedServices, ListQuery, Services, is_same};
-use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
+use kepler_types::access::{Caller, KeyId, ROOT};
 use parking_lot::Mutex;
 use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, s3_error};
@@ -124,8 +124,7 @@ impl Doorkeeper {
         if let Some(caller) = self.control.anyone() {
             return Ok(caller);
         }
-        let grants = self.services.keys.authenticator.public().await.map_err(read_error)?;
-        Ok(Caller { id: CallerId::Anyone, grants, knows_cluster: false })
+        self.services.keys.authenticator.anonymous().await.map_err(read_error)
     }
 
     /// Admits a request whose signature by `signer` was verified, or that has none. A form counts as presigned.

@@ -354,7 +354,7 @@ impl GuardedServices {
         }
         let file = self.services.files.open(name, version).await?;
         self.confirm_link(Some(&file.version)).await?;
-        Ok(self.file_until_revoked(file))
+        Ok(self.file_while_permitted(file))
     }
 
     /// The head of a name, read from a majority.

@@ -47,6 +47,9 @@ pub enum MissingResource {
     /// What the caller's share link was made for.
     #[error("the file or folder of this link was moved or deleted")]
     LinkTarget,
+    /// The permission that a running download needs.
+    #[error("the permission to read this was withdrawn during the download")]
+    Permission,
 }
 
 impl From<&Name> for MissingResource {

@@ -181,9 +181,7 @@ impl Locks {
                     Err(ReadError::Undecodable(_)) => continue,
                     rights => rights?.map(|rights| rights.caller()),
                 },
-                Ok(id @ CallerId::Anyone) => {
-                    Some(Caller { id, grants: self.authenticator.public().await?, knows_cluster: false })
-                }
+                Ok(CallerId::Anyone) => Some(self.authenticator.anonymous().await?),
                 _ => continue,
             };
             let is_orphan = |lock: &&Lock| {

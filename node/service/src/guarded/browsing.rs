@@ -8,7 +8,8 @@ use kepler_types::name::Name;
 use super::GuardedServices;
 use crate::browsing::scope::Scope;
 use crate::{
-    Archive, ArchiveError, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize, WriteError,
+    Archive, ArchiveError, ByteStream, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize,
+    WriteError,
 };
 
 impl GuardedServices {
@@ -46,13 +47,27 @@ impl GuardedServices {
 
     /// Plans an archive of `folder`, or of the `selection` of files and folders in it. An empty `folder` is the whole store.
     pub async fn archive(&self, folder: &str, selection: Option<&[Name]>) -> Result<Archive, ArchiveError> {
-        let parts = match selection {
-            None => vec![(folder, Scope::readable(&self.caller, folder))],
-            Some(names) => outermost(names).map(|name| (name.as_str(), self.readable(name))).collect(),
-        };
-        let archive = self.services.archives.plan(folder, &parts).await?;
+        let archive = self.services.archives.plan(folder, &self.archive_parts(folder, selection)).await?;
         self.confirm_link(None).await?;
         Ok(archive)
+    }
+
+    /// The bytes of a planned archive of `folder` or its `selection`. They fail once the caller may no longer read it all.
+    pub fn guard_archive(&self, bytes: ByteStream, folder: &str, selection: Option<&[Name]>) -> ByteStream {
+        let scopes = self.archive_parts(folder, selection).into_iter().flat_map(|(_, scopes)| scopes);
+        self.archive_while_permitted(bytes, scopes.collect())
+    }
+
+    /// Each file or folder of an archive, with what the caller may read of it.
+    fn archive_parts<'a>(
+        &self,
+        folder: &'a str,
+        selection: Option<&'a [Name]>,
+    ) -> Vec<(&'a str, Vec<Scope>)> {
+        match selection {
+            None => vec![(folder, Scope::readable(&self.caller, folder))],
+            Some(names) => outermost(names).map(|name| (name.as_str(), self.readable(name))).collect(),
+        }
     }
 
     fn readable(&self, name: &Name) -> Vec<Scope> {

@@ -1,70 +1,117 @@
-//! Stops a download when its key or link is revoked. One that began before an expiry may finish, as on AWS.
+//! Stops a download when its caller may no longer read it. One that began before an expiry may finish, as on AWS.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use kepler_types::access::KeyId;
+use kepler_base::clock::wall_clock;
+use kepler_types::access::{Caller, CallerId, Grant, Right};
+use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::GuardedServices;
-use crate::people::keys::RightsReader;
-use crate::{ByteStream, MissingResource, OpenFile, ReadError};
+use crate::browsing::scope::Scope;
+use crate::{ByteStream, MissingResource, OpenFile, ReadError, Services};
 
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
 
 impl GuardedServices {
-    /// The same bytes, which fail once the caller is revoked.
-    pub fn until_revoked(&self, bytes: ByteStream) -> ByteStream {
-        let Some(watch) = self.revocation_watch() else { return bytes };
-        watch.guard(bytes)
+    /// The bytes of an archive, which fail once the caller may no longer list one of its `scopes`.
+    pub(super) fn archive_while_permitted(&self, bytes: ByteStream, scopes: Vec<Scope>) -> ByteStream {
+        let needed = scopes.into_iter().map(|scope| match scope {
+            Scope::Prefix(prefix) => Grant { right: Right::Read, on: prefix },
+            Scope::File(name) => Grant { right: Right::Get, on: name.to_string() },
+        });
+        match self.watch_download(needed.collect(), wall_clock()) {
+            Some(watch) => watch.guard(bytes),
+            None => bytes,
+        }
     }
 
-    /// All reads share one watch, because WebDAV sends a file in many short ones.
-    pub(super) fn file_until_revoked(&self, file: OpenFile) -> OpenFile {
-        let Some(watch) = self.revocation_watch() else { return file };
+    /// The same for a file. All reads share one watch, because WebDAV sends a file in many short ones.
+    pub(super) fn file_while_permitted(&self, file: OpenFile) -> OpenFile {
+        let needed = Grant { right: Right::Get, on: file.version.name.to_string() };
+        let Some(watch) = self.watch_download(vec![needed], file.version.created_at) else { return file };
         file.map_bytes(move |bytes| watch.clone().guard(bytes))
     }
 
-    fn revocation_watch(&self) -> Option<Arc<RevocationWatch>> {
-        let id = self.caller.id.key()?.clone();
-        let rights = self.services.keys.rights.clone();
-        Some(Arc::new(RevocationWatch { rights, id, valid_at: Mutex::new(Instant::now()) }))
+    /// `None` for a caller that has its permissions from the node's settings.
+    fn watch_download(&self, needed: Vec<Grant>, written_at: UnixMillis) -> Option<Arc<DownloadWatch>> {
+        let Caller { id, knows_cluster, .. } = &self.caller;
+        if id.key().is_none() && *knows_cluster {
+            return None;
+        }
+        Some(Arc::new(DownloadWatch {
+            services: self.services.clone(),
+            caller: id.clone(),
+            needed,
+            written_at,
+            began_at: wall_clock(),
+            checked_at: Mutex::new(Instant::now()),
+        }))
     }
 }
 
-struct RevocationWatch {
-    rights: Arc<RightsReader>,
-    id: KeyId,
-    valid_at: Mutex<Instant>,
+struct DownloadWatch {
+    services: Arc<Services>,
+    caller: CallerId,
+    needed: Vec<Grant>,
+    /// The data had its names from this time until the download began, at the latest.
+    written_at: UnixMillis,
+    began_at: UnixMillis,
+    checked_at: Mutex<Instant>,
 }
 
-impl RevocationWatch {
+impl DownloadWatch {
     fn guard(self: Arc<Self>, bytes: ByteStream) -> ByteStream {
         Box::pin(bytes.and_then(move |piece| {
-            let is_due = self.valid_at.lock().elapsed() >= CHECKED_EVERY;
+            let is_due = self.checked_at.lock().elapsed() >= CHECKED_EVERY;
             // A response body must be `Sync`, which a shared future is.
             let check = is_due.then(|| self.clone().check().boxed().shared());
             async move {
                 if let Some(check) = check
-                    && let Err(id) = check.await
+                    && !check.await
                 {
-                    return Err(ReadError::NotFound(MissingResource::Key(id)));
+                    return Err(ReadError::NotFound(MissingResource::Permission));
                 }
                 Ok(piece)
             }
         }))
     }
 
-    /// Fails with the id of a revoked key. One that cannot be looked up now was valid at the start.
-    async fn check(self: Arc<Self>) -> Result<(), KeyId> {
-        match self.rights.ignoring_expiry(&self.id).await {
-            Ok(None) => return Err(self.id.clone()),
-            Ok(Some(_)) => {}
-            Err(error) => warn!(key = %self.id, %error, "cannot check the key of a running download"),
+    /// Whether the download may go on. A key that cannot be looked up now was valid at the start.
+    async fn check(self: Arc<Self>) -> bool {
+        match self.is_permitted().await {
+            Ok(false) => return false,
+            Ok(true) => {}
+            Err(error) => warn!(key = %self.caller, %error, "cannot check the key of a running download"),
         }
-        *self.valid_at.lock() = Instant::now();
-        Ok(())
+        *self.checked_at.lock() = Instant::now();
+        true
+    }
+
+    async fn is_permitted(&self) -> Result<bool, ReadError> {
+        let keys = &self.services.keys;
+        let caller = match self.caller.key() {
+            Some(id) => match keys.rights.ignoring_expiry(id).await? {
+                Some(rights) => rights.caller(),
+                None => return Ok(false),
+            },
+            None => keys.authenticator.anonymous().await?,
+        };
+        let lost: Vec<&Grant> = self.needed.iter().filter(|grant| !caller.holds(grant)).collect();
+        if lost.is_empty() {
+            return Ok(true);
+        }
+        // A member keeps what was in a folder that is renamed or deleted.
+        let access = GuardedServices::new(self.services.clone(), caller, CancellationToken::new())
+            .history_access()
+            .await?;
+        let had = |grant: &&Grant| {
+            grant.on.parse().is_ok_and(|name| access.had(&name, self.written_at, self.began_at))
+        };
+        Ok(lost.iter().all(had))
     }
 }

@@ -186,7 +186,7 @@ impl GuardedServices {
             Some(version) => {
                 let mut file = self.services.files.open(name, Some(version.dot)).await?;
                 file.consistency = if is_sure { file.consistency } else { consistency };
-                Ok((self.file_until_revoked(file), doubt))
+                Ok((self.file_while_permitted(file), doubt))
             }
             None if is_sure || reader.has_all_of(&moment.point).await? => {
                 let token = moment.as_of.token;

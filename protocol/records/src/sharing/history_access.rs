@@ -123,7 +123,7 @@ impl HistoryAccess {
     }
 
     /// Whether a folder of the user, under a name that it no longer has, contained `name` between these times.
-    fn had(&self, name: &Name, from: UnixMillis, to: UnixMillis) -> bool {
+    pub fn had(&self, name: &Name, from: UnixMillis, to: UnixMillis) -> bool {
         let mut spans = self.vacated.iter().map(|vacated| &vacated.span);
         spans.any(|span| span.contains(name) && span.since <= to && Some(from) <= span.until)
     }

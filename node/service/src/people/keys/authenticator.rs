@@ -135,6 +135,11 @@ impl Authenticator {
         )
     }
 
+    /// A client without credentials, which has those permissions.
+    pub async fn anonymous(&self) -> Result<Caller, ReadError> {
+        Ok(Caller { id: CallerId::Anyone, grants: self.public().await?, knows_cluster: false })
+    }
+
     /// The public keys that are in force.
     pub(crate) async fn public_keys(&self) -> Result<Arc<[Rights]>, ReadError> {
         let now = self.store.now();
