@@ -46,18 +46,11 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
     };
     let FeedPage { changes, cursor, more, consistency, chunk_size, moving, shared_folders } =
         call.services.changes(query, timeout).await?;
-    // A public folder may have been closed during the wait.
-    if !is_known && shared.config.access.anyone().is_none() {
-        let public = shared.services.keys.authenticator.public().await?;
-        if !call.caller.grants.iter().all(|grant| public.contains(grant)) {
-            return Err(FeedError::Revoked.into());
-        }
-    }
     let shows_writers = call.caller.knows_cluster;
     // The page is ordered by each name's last change, which may be later than its move.
     let mut folders: Vec<&FeedChange> = changes.iter().filter(|change| change.name.is_folder()).collect();
     folders.sort_by_key(|change| change.tombstone.as_ref().map(|tombstone| tombstone.created_at));
-    let moved = folders.into_iter().filter_map(|change| moved_folder(change, &call.caller)).collect();
+    let moved = folders.into_iter().filter_map(moved_folder).collect();
     let mut page = api::ChangePage::from(api::Changes {
         changes: changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: cursor.to_string(),
@@ -71,13 +64,10 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
     Ok(with_consistency(page, consistency).and(KEPLER_SCOPE, scope))
 }
 
-/// The move of a folder's marker, if the caller may know its new name.
-fn moved_folder(change: &FeedChange, caller: &Caller) -> Option<api::MovedFolder> {
+/// The move of a folder's marker. The page has it only if the caller may know the new name.
+fn moved_folder(change: &FeedChange) -> Option<api::MovedFolder> {
     let tombstone = change.tombstone.as_ref()?;
     let to = &tombstone.moved.as_ref()?.name;
-    if !caller.may_list(to) {
-        return None;
-    }
     let versions = tombstone.context.iter().map(ToString::to_string).collect();
     Some(api::MovedFolder::new(change.name.clone(), to.clone(), versions))
 }

@@ -17,12 +17,10 @@ impl GuardedServices {
         timeout: impl Future<Output = ()>,
     ) -> Result<FeedPage, FeedError> {
         let prefix = query.prefix.clone();
-        let page = self.services.feed.read(query, self.caller.grants.clone(), timeout).await?;
+        let mut page = self.services.feed.read(query, self.caller.grants.clone(), timeout).await?;
         self.check_not_revoked().await.map_err(|_| FeedError::Revoked)?;
         self.confirm_link(None).await?;
-        if Box::pin(self.reaches_earlier_folder(&page)).await? {
-            return Err(FeedError::CursorGone);
-        }
+        Box::pin(self.limit_to_own_history(&mut page)).await?;
         Ok(FeedPage { shared_folders: Box::pin(self.shared_folder_names(&prefix)).await?, ..page })
     }
 
@@ -49,14 +47,17 @@ impl GuardedServices {
         Ok(names)
     }
 
-    /// Whether a page has a name that was deleted before the caller's history of it begins. Leaving that out would let a sync
-    /// miss a deletion, so the caller has to list again.
-    async fn reaches_earlier_folder(&self, page: &FeedPage) -> Result<bool, ReadError> {
-        if page.changes.iter().all(|change| change.head.is_some()) {
-            return Ok(false);
+    /// Fails if a page has a name that was deleted before the caller's history of it begins. Leaving that out would let a sync
+    /// miss a deletion, so the caller has to list again. The targets of moves that the caller may not know are removed.
+    async fn limit_to_own_history(&self, page: &mut FeedPage) -> Result<(), FeedError> {
+        if page.changes.iter().all(|change| change.head.is_some() && change.tombstone.is_none()) {
+            return Ok(());
         }
         let access = self.history_access().await?;
-        for change in &page.changes {
+        for change in &mut page.changes {
+            if let Some(tombstone) = &mut change.tombstone {
+                tombstone.moved.take_if(|to| !access.sees_arrival(&to.name, tombstone.created_at));
+            }
             if change.head.is_some() || access.sees_all(&change.name) {
                 continue;
             }
@@ -67,10 +68,11 @@ impl GuardedServices {
                     history.past.first().map(PastVersion::ended_at)
                 }
             };
-            if deleted_at.is_some_and(|time| access.begins_after(&change.name, time)) {
-                return Ok(true);
+            // A deletion that has left no trace may have any age.
+            if deleted_at.is_none_or(|time| access.begins_after(&change.name, time)) {
+                return Err(FeedError::CursorGone);
             }
         }
-        Ok(false)
+        Ok(())
     }
 }

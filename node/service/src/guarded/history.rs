@@ -34,6 +34,9 @@ impl GuardedServices {
 
     /// The caller's part of history.
     pub(super) async fn history_access(&self) -> Result<Arc<HistoryAccess>, ReadError> {
+        if !self.caller.knows_cluster {
+            return Ok(Arc::new(self.guest_history_access().boxed().await?));
+        }
         let by_name = HistoryAccess::by_name(self.caller.clone());
         if !by_name.is_complete()
             && let Some(owner) = self.key_owner().boxed().await?
@@ -43,6 +46,15 @@ impl GuardedServices {
             return Ok(Arc::new(HistoryAccess::of(&person, self.caller.clone(), owner.is_device)));
         }
         Ok(Arc::new(by_name))
+    }
+
+    async fn guest_history_access(&self) -> Result<HistoryAccess, ReadError> {
+        let authenticator = &self.services.keys.authenticator;
+        let caller = self.caller.clone();
+        Ok(match self.caller.id.key() {
+            Some(link) => HistoryAccess::of_guest(caller, authenticator.presented(link).await?.as_deref()),
+            None => HistoryAccess::of_guest(caller, authenticator.public_keys().await?.iter()),
+        })
     }
 
     /// Fails unless a version is live and readable, or in the caller's part of history.
@@ -165,7 +177,7 @@ impl GuardedServices {
             page => page?,
         };
         for end in page.versions.iter_mut().filter_map(|version| version.ended.as_mut()) {
-            end.moved_to.take_if(|to| !self.caller.may_list(to));
+            end.moved_to.take_if(|to| !access.sees_arrival(to, end.at));
         }
         Ok(page)
     }

@@ -1,7 +1,8 @@
 //! The past versions that one caller sees.
 //!
 //! History is stored by name, and several folders may have had a name. A member sees a name's history for the time in which
-//! their folder had it. A plain key sees all history of the names that it may read.
+//! their folder had it. A plain key sees all history of the names that it may read. A guest, who comes by a link or to a
+//! public folder, sees no past version, and learns only of the changes since that was made.
 
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::access::{Caller, Grant, Right};
@@ -10,6 +11,7 @@ use kepler_types::time::UnixMillis;
 
 use super::folder::NameSpan;
 use super::person::Person;
+use crate::rights::Rights;
 
 /// One caller's part of history.
 #[derive(Clone, Debug)]
@@ -20,6 +22,8 @@ pub struct HistoryAccess {
     /// The present names of the user's folders.
     present: Vec<NameSpan>,
     vacated: Vec<FormerName>,
+    /// A guest's permissions, each with the time at which they were given.
+    shared: Vec<(Caller, UnixMillis)>,
 }
 
 /// A name that one of the user's folders had before it was moved or deleted.
@@ -31,9 +35,16 @@ struct FormerName {
 }
 
 impl HistoryAccess {
-    /// For a caller that is no user.
+    /// For the API token, or an access key without a user.
     pub fn by_name(caller: Caller) -> Self {
-        Self { by_name: caller.clone(), caller, present: Vec::new(), vacated: Vec::new() }
+        Self { by_name: caller.clone(), caller, present: Vec::new(), vacated: Vec::new(), shared: Vec::new() }
+    }
+
+    /// For a caller that has its permissions from a link, or from these public keys.
+    pub fn of_guest<'a>(caller: Caller, keys: impl IntoIterator<Item = &'a Rights>) -> Self {
+        let by_name = Caller { grants: Vec::new(), ..caller.clone() };
+        let shared = keys.into_iter().map(|key| (key.caller(), key.stored().created_at)).collect();
+        Self { by_name, shared, ..Self::by_name(caller) }
     }
 
     /// For a key of `person`. Only a device sees the trash of a deleted folder.
@@ -66,7 +77,7 @@ impl HistoryAccess {
 
     /// Whether the caller sees the history of the whole store.
     pub fn is_complete(&self) -> bool {
-        self.caller.may_all(Right::Read, "")
+        self.caller.knows_cluster && self.caller.may_all(Right::Read, "")
     }
 
     /// Whether it may read what is under this name now.
@@ -77,12 +88,21 @@ impl HistoryAccess {
     /// Whether it sees a name's history from `time` on.
     pub fn reaches(&self, name: &Name, time: UnixMillis) -> bool {
         let covers = |span: &NameSpan| span.contains(name) && span.since <= time;
-        self.reads(name) && (self.by_name.may(Right::Read, name) || self.present.iter().any(covers))
+        let was_shared = |(guest, since): &(Caller, UnixMillis)| guest.may_list(name) && *since < time;
+        self.reads(name)
+            && (self.by_name.may(Right::Read, name)
+                || self.present.iter().any(covers)
+                || self.shared.iter().any(was_shared))
     }
 
     /// Whether it may read a name, but not what happened to it at `time`.
     pub fn begins_after(&self, name: &Name, time: UnixMillis) -> bool {
         self.reads(name) && !self.reaches(name, time)
+    }
+
+    /// Whether it may learn that a file got this name at `time`. The name may have ended before the caller's history begins.
+    pub fn sees_arrival(&self, name: &Name, time: UnixMillis) -> bool {
+        self.caller.may_list(name) && self.reaches(name, time)
     }
 
     /// Whether it sees all history of a name.
