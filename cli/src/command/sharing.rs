@@ -21,9 +21,10 @@ pub async fn run(client: &Client, output: &Output, flags: Sharing) -> Result<()>
     let changes = flags.changes();
     let users: BTreeSet<String> = changes.iter().map(|change| change.user.key()).collect();
     ensure!(users.len() == changes.len(), Failure::Usage("name each user only once".to_owned()));
-    let mut access = client.call(GetSharing { name: name.clone() }).send().await?;
+    // A deleted folder cannot be shown, but its members can be removed.
+    let mut changed = None;
     for change in &changes {
-        access = client.call_with(ChangeSharing { name: name.clone() }, change).send().await?;
+        changed = Some(client.call_with(ChangeSharing { name: name.clone() }, change).send().await?);
         // A later change may fail.
         output.note(&format!("changed the access of {}", change.user));
     }
@@ -34,6 +35,10 @@ pub async fn run(client: &Client, output: &Output, flags: Sharing) -> Result<()>
             FolderRole::Write | FolderRole::Owner => {}
         }
     }
+    let access = match changed {
+        Some(access) => access,
+        None => client.call(GetSharing { name }).send().await?,
+    };
     output.print(&access, members)
 }
 

@@ -1,14 +1,15 @@
 //! `kepler user`: people who sign in with a password.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use kepler_protocol::access::{Caller, Grant, Right, UserName};
 use kepler_protocol::api::endpoint::{
-    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListSecondFactors, ListUsers, RemoveSecondFactor,
-    RemoveUser, SignOut,
+    AddUser, ChangeSharing, ChangeUser, CreateWelcome, Json, ListQuotas, ListSecondFactors, ListUsers,
+    RemoveSecondFactor, RemoveUser, SignOut,
 };
 use kepler_protocol::api::{
-    NewUser, NewWelcome, Quotas, SignOutRequest, UserChange, UserInfo, Users, Welcome,
+    FolderRole, NewUser, NewWelcome, Quotas, RoleChange, SignOutRequest, UserChange, UserInfo, Users, Welcome,
 };
+use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
 use kepler_requests::{Call, Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
@@ -169,13 +170,8 @@ async fn set(
         Failure::Usage("say what to change, such as --write FOLDER/ or --quota 200GB".to_owned())
     );
     let user = find(client, name).await?;
-    for folder in revoke {
-        let why = format!(
-            "there is no permission on /{folder} to revoke, and nothing was changed: {}",
-            describe(&user)
-        );
-        ensure!(user.grants.iter().any(|grant| grant.on == *folder), Failure::NotFound(why));
-    }
+    let (revoke, unlisted): (Vec<String>, Vec<String>) =
+        revoke.iter().cloned().partition(|folder| user.grants.iter().any(|grant| grant.on == *folder));
     let given = flags.grants();
     let is_home = |grant: &Grant| grant.on == user.home.as_str();
     let shares_home = given.iter().any(|grant| is_home(grant) && grant.right == Right::Share);
@@ -189,16 +185,20 @@ async fn set(
         |old: &&Grant| !revoke.contains(&old.on) && !flags.read.contains(&old.on) && !given.contains(old);
     let grants: Vec<Grant> = user.grants.iter().filter(stays).chain(&given).cloned().collect();
     check_limits(&user.name, user.home.as_str(), flags, &grants)?;
-    check_revoked(&user, revoke, &given, &grants)?;
+    check_revoked(&user, &revoke, &given, &grants)?;
     warn_of_small_quota(output, flags);
     if is_admin(&user.grants) && !is_admin(&grants) {
         warn_if_only_admin(client, output, &user.name).await?;
+    }
+    for folder in &unlisted {
+        remove_from_deleted(client, output, &user, folder).await?;
     }
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
     };
-    let changed = client.call_with(ChangeUser { name: name.clone() }, &change).send().await?;
+    let changed =
+        client.call_with(ChangeUser { name: name.clone(), keep_deleted: true }, &change).send().await?;
     output.print(&changed, describe)?;
     note_new_folders(output, &changed);
     if let Some(Most(bytes)) = flags.quota {
@@ -209,6 +209,22 @@ async fn set(
             bytes.map_or_else(|| "removed".to_owned(), limit)
         ));
     }
+    Ok(())
+}
+
+/// A user's grants do not list the deleted folders that they are a member of.
+async fn remove_from_deleted(client: &Client, output: &Output, user: &UserInfo, folder: &str) -> Result<()> {
+    let why =
+        format!("there is no permission on /{folder} to revoke, and nothing was changed: {}", describe(user));
+    let Some(name) = folder.parse::<Name>().ok().filter(Name::is_folder) else {
+        bail!(Failure::NotFound(why))
+    };
+    let removal = RoleChange { user: user.name.clone(), role: FolderRole::None };
+    match client.call_with(ChangeSharing { name }, &removal).send().await {
+        Err(error) if matches!(error.status(), Some(404 | 409)) => bail!(Failure::NotFound(why)),
+        removed => removed?,
+    };
+    output.note(&format!("removed {} from the deleted folder {folder}", user.name));
     Ok(())
 }
 
@@ -241,7 +257,7 @@ async fn find(client: &Client, name: &UserName) -> Result<UserInfo> {
         // The node knows more spellings of a name, and answers an empty change with the user.
         None => {
             let nothing = UserChange { grants: None, shares_home: None };
-            client.call_with(ChangeUser { name: name.clone() }, &nothing).send().await
+            client.call_with(ChangeUser { name: name.clone(), keep_deleted: true }, &nothing).send().await
         }
     }
 }

@@ -5,7 +5,7 @@ use kepler_api::endpoint::{
     AddUser, ChangePassword, ChangeUser, ConfirmPassword, CreateSession, CreateWelcome, ListAuthors,
     ListUsers, RemoveUser, SignOut,
 };
-use kepler_service::PasswordError;
+use kepler_service::{DeletedFolders, PasswordError};
 use kepler_types::access::KeyId;
 
 use crate::error::Failure;
@@ -25,7 +25,8 @@ pub(crate) async fn change(
     params: ChangeUser,
     change: api::UserChange,
 ) -> Result<api::UserInfo, Failure> {
-    Ok(call.services.change_user(&params.name, change).await?)
+    let deleted = if params.keep_deleted { DeletedFolders::Keep } else { DeletedFolders::Leave };
+    Ok(call.services.change_user(&params.name, change, deleted).await?)
 }
 
 pub(crate) async fn remove(call: Call, params: RemoveUser) -> Result<(), Failure> {

@@ -70,3 +70,4 @@ pub use self::people::{FirstRun, Syncs};
 pub use self::services::Services;
 pub use self::storage::chains::{VersionPage, VersionQuery, VersionRow};
 pub use self::storage::{Freshness, MemberDisks, Past, Records, Responder};
+pub use kepler_records::sharing::person::DeletedFolders;

@@ -10,7 +10,7 @@ use kepler_api::FolderRole;
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{Person, folders_of};
-use kepler_types::access::{KeyKind, Owner, Right, User};
+use kepler_types::access::{KeyKind, Owner, Right, User, UserName};
 use kepler_types::name::Name;
 use tracing::warn;
 
@@ -65,6 +65,9 @@ impl GuardedServices {
     ) -> BoxFuture<'_, Result<api::FolderAccess, AdminError>> {
         Box::pin(async move {
             self.check_not_revoked().await.map_err(WriteError::from)?;
+            if change.role == FolderRole::None && self.remove_from_deleted(&folder, &change.user).await? {
+                return Ok(self.access_to(folder, &self.overview().await?));
+            }
             self.check_readable_folder(&folder).await?;
             let keys = &self.services.keys;
             let overview = self.overview().await?;
@@ -77,6 +80,22 @@ impl GuardedServices {
             keys.accounts.set_role(&person, &folder, change.role).await?;
             Ok(self.access_to(folder, &self.overview().await?))
         })
+    }
+
+    /// Removes a user from the deleted folders of this name, if the caller may. Returns whether that is all there is to do,
+    /// because they have no role in a present one.
+    async fn remove_from_deleted(&self, folder: &Name, user: &UserName) -> Result<bool, AdminError> {
+        let keys = &self.services.keys;
+        if !self.caller.may_all(Right::Read, folder.as_str()) {
+            return Ok(false);
+        }
+        let overview = self.overview().await?;
+        let person = keys.accounts.bound_person(user).await?;
+        if !self.may_manage(folder, &overview) || person.deleted_folders().all(|gone| gone.name() != folder) {
+            return Ok(false);
+        }
+        keys.accounts.leave_deleted(&person, folder).await?;
+        Ok(person.roles_in(folder).is_empty())
     }
 
     /// The user whose device or app key the caller is.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::sharing::person::{Person, folders_of, rights_on};
+use kepler_records::sharing::person::{DeletedFolders, Person, folders_of, rights_on};
 use kepler_types::access::{Grant, Right, User, UserName};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
@@ -40,6 +40,7 @@ impl GuardedServices {
         &self,
         name: &UserName,
         change: api::UserChange,
+        deleted: DeletedFolders,
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
         let before = self.services.keys.accounts.bound_person(name).boxed().await?;
@@ -50,7 +51,7 @@ impl GuardedServices {
         if added.iter().any(|grant| grant.right == Right::Admin) {
             self.services.invitations.end_orphans().boxed().await?;
         }
-        let after = self.services.keys.accounts.change_user(&before, change).boxed().await?;
+        let after = self.services.keys.accounts.change_user(&before, change, deleted).boxed().await?;
         // The change is made, and a folder also appears with its first file.
         drop(self.make_folders(new_folders.clone()).boxed().await);
         Ok(api::UserInfo { new_folders, ..after.info() })

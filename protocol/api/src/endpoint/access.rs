@@ -275,6 +275,8 @@ endpoint! {
     pub struct ChangeUser {
         /// The user's name.
         pub name: UserName,
+        /// The user stays a member of their deleted folders. Otherwise, new `grants` remove them from those.
+        pub keep_deleted: bool,
     }
     Patch "/v1/users/{name}": Json<api::UserChange> => Json<api::UserInfo>,
     example: r#"{"grants": [{"right": "read", "on": "Films/"}]}"#,

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use kepler_api::{FolderMember, FolderRole, UserInfo};
 use kepler_types::access::{Caller, Grant, Right, User, UserName};
 use kepler_types::name::Name;
+use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
 
 use super::folder::{Participant, SharedFolder};
@@ -23,6 +24,24 @@ pub struct Person {
     folders: Vec<SharedFolder>,
     /// The folders in which they have no access any more.
     left: Vec<SharedFolder>,
+}
+
+/// What new permissions do to a user's [deleted folders](Person::deleted_folders), which no grant can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeletedFolders {
+    Leave,
+    Keep,
+}
+
+/// How a user gets new permissions.
+#[derive(Debug)]
+pub struct GrantPlan {
+    /// The deleted folders that they leave.
+    pub left: Vec<SharedFolder>,
+    /// The folders in which their rights change, with the new ones.
+    pub memberships: Vec<(Name, Vec<Right>)>,
+    /// The grants of their own record.
+    pub by_name: Vec<Grant>,
 }
 
 impl Person {
@@ -82,6 +101,31 @@ impl Person {
     /// The user as the API shows them.
     pub fn info(&self) -> UserInfo {
         UserInfo { has_lost_home: self.home().is_none(), ..self.user.clone().into() }
+    }
+
+    /// The deleted folders whose trash they see, and which a restore would give them back. A home is not among them.
+    pub fn deleted_folders(&self) -> impl Iterator<Item = &SharedFolder> {
+        let deleted = self.folders().filter(|(folder, member)| !folder.exists() && !member.rights.is_empty());
+        deleted.map(|(folder, _)| folder)
+    }
+
+    /// The steps after which `grants` are all their permissions outside their home.
+    pub fn plan_grants(&self, mut grants: Vec<Grant>, deleted: DeletedFolders) -> GrantPlan {
+        let by_name = folders_of(&self.stored.grants);
+        let mut memberships = Vec::new();
+        for name in folders_of(&[self.user.grants.as_slice(), &grants].concat()) {
+            if by_name.contains(&name) {
+                continue;
+            }
+            let rights = rights_on(&grants, &name);
+            grants.retain(|grant| grant.on != name.as_str());
+            if rights != rights_on(&self.user.grants, &name) {
+                memberships.push((name, rights));
+            }
+        }
+        let leaves_deleted = deleted == DeletedFolders::Leave && !Bug::DeletedFolderKeepsMembers.is_planted();
+        let left = if leaves_deleted { self.deleted_folders().cloned().collect() } else { Vec::new() };
+        GrantPlan { left, memberships, by_name: grants }
     }
 
     /// Their home, and the shared folders that they own.

@@ -12,7 +12,7 @@ use kepler_base::clock::wall_clock;
 use kepler_records::rights::has_ended_with_user;
 use kepler_records::second_factor::SecondFactorRecord;
 use kepler_records::sharing::SharedFolder;
-use kepler_records::sharing::person::Person;
+use kepler_records::sharing::person::{DeletedFolders, Person};
 use kepler_types::access::{CallerId, KeyId, KeyKind, Right, User, UserName};
 use kepler_types::level;
 use kepler_types::name::Name;
@@ -107,6 +107,7 @@ impl Accounts {
         &self,
         before: &Person,
         change: api::UserChange,
+        deleted: DeletedFolders,
     ) -> Result<Person, AdminError> {
         let name = &before.user.name;
         let mut after = before.user.clone();
@@ -122,7 +123,7 @@ impl Accounts {
         // The last change may have failed to revoke them, and this one could revive them.
         self.try_revoke_useless(&before.stored).await?;
         let by_name = match change.grants {
-            Some(grants) => Some(self.shared_folders.set_grants(before, grants).await?),
+            Some(grants) => Some(self.shared_folders.set_grants(before, grants, deleted).await?),
             None => None,
         };
         let apply = move |user: User| {
@@ -158,6 +159,16 @@ impl Accounts {
         }
         info!(user = %user.name, folder = %name, ?role, "changed the access to a folder");
         self.revoke_useless(user).boxed().await;
+        Ok(())
+    }
+
+    /// Takes a user out of the deleted folders that had this name.
+    pub(crate) async fn leave_deleted(&self, person: &Person, name: &Name) -> Result<(), WriteError> {
+        for folder in person.deleted_folders().filter(|folder| folder.name() == name) {
+            self.shared_folders.leave_deleted(&person.user.id, folder).await?;
+        }
+        info!(user = %person.user.name, folder = %name, "removed a member from a deleted folder");
+        self.revoke_useless(&person.stored).boxed().await;
         Ok(())
     }
 

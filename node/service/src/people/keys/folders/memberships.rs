@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
-use kepler_records::sharing::person::{Person, folders_of, rights_on};
+use kepler_records::sharing::person::{DeletedFolders, GrantPlan, Person, folders_of, rights_on};
 use kepler_records::sharing::{Participant, SharedFolder};
 use kepler_types::access::{Grant, KeyId, Owner, User};
 use kepler_types::level;
@@ -115,7 +115,7 @@ impl SharedFolders {
         }
         self.edit_member(&user.id, &user.home, |member| member.is_home = true).boxed().await?;
         let before = Person::new(User { grants: Vec::new(), ..user.clone() }, &[]);
-        let grants = self.set_grants(&before, user.grants.clone()).await?;
+        let grants = self.set_grants(&before, user.grants.clone(), DeletedFolders::Keep).await?;
         Ok(User { grants, ..user })
     }
 
@@ -123,24 +123,34 @@ impl SharedFolders {
     pub(in crate::people::keys) async fn set_grants(
         &self,
         before: &Person,
-        mut grants: Vec<Grant>,
+        grants: Vec<Grant>,
+        deleted: DeletedFolders,
     ) -> Result<Vec<Grant>, WriteError> {
         if !self.binds_folders().await? {
             return Ok(grants);
         }
-        let by_name = folders_of(&before.stored.grants);
-        for name in folders_of(&[before.user.grants.as_slice(), &grants].concat()) {
-            if by_name.contains(&name) {
-                continue;
-            }
-            let rights = rights_on(&grants, &name);
-            grants.retain(|grant| grant.on != name.as_str());
-            if rights != rights_on(&before.user.grants, &name) {
-                let edit = move |member: &mut Participant| member.set_rights(rights.clone());
-                self.edit_member(&before.user.id, &name, edit).boxed().await?;
-            }
+        let GrantPlan { left, memberships, by_name } = before.plan_grants(grants, deleted);
+        for folder in &left {
+            self.leave_deleted(&before.user.id, folder).boxed().await?;
         }
-        Ok(grants)
+        for (name, rights) in memberships {
+            let edit = move |member: &mut Participant| member.set_rights(rights.clone());
+            self.edit_member(&before.user.id, &name, edit).boxed().await?;
+        }
+        Ok(by_name)
+    }
+
+    /// Takes a user's rights in a deleted folder away. Its name may be another folder's by now.
+    pub(in crate::people::keys) async fn leave_deleted(
+        &self,
+        user: &KeyId,
+        folder: &SharedFolder,
+    ) -> Result<(), WriteError> {
+        let user = user.clone();
+        self.update_folder(folder, move |folder| {
+            folder.members.entry(user.clone()).and_modify(|member| member.set_rights(Vec::new()));
+        })
+        .await
     }
 
     /// Takes a removed user out of all folders.
