@@ -10,6 +10,7 @@ use kepler_records::history::bucket::Bucket as Settings;
 use kepler_records::history::object_version::Versioning;
 use kepler_records::procedure::CallError as _;
 use kepler_service::{Freshness, GuardedServices, ListQuery, LiveName, Page, ReadError, WriteError};
+use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
@@ -19,7 +20,7 @@ use warp::http::HeaderValue;
 use crate::access::Asker;
 use crate::error::{read_error, write_error};
 use crate::names::{date, owner};
-use crate::{names, settings};
+use crate::{names, policy, settings};
 
 /// Buckets whose creation dates are looked up concurrently.
 const AT_ONCE: usize = 64;
@@ -243,6 +244,10 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
             }
         };
     let exists = exists(asker, bucket).await?;
+    if !exists && asker.caller.may(Right::Write, &folder) {
+        // An earlier bucket may have been deleted through another interface.
+        policy::end(asker, &folder).await?;
+    }
     if wants_lock && !exists {
         // The settings come first, so that the bucket never exists without its lock.
         let versioning = Versioning { since: wall_clock(), is_suspended: false };

@@ -147,7 +147,7 @@ async fn apply(asker: &Asker, bucket: &str, Policy { grants, max_retention_days 
     Ok(())
 }
 
-/// Ends the policy of a bucket that is being deleted, so that a new bucket of the same name starts private.
+/// Ends the policy of a bucket that is gone or being deleted, so that a new bucket of the same name starts private.
 pub async fn end(asker: &Asker, folder: &Name) -> S3Result<()> {
     for key in public_keys(asker).await? {
         if key.name == KEY_NAME && is_confined_to(folder, &key) {

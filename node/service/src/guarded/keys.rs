@@ -13,7 +13,13 @@ impl GuardedServices {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
         let maker = self.check_new_key(new.kind, &new.grants).await?;
-        self.services.keys.issuer.create_key(new, maker).await
+        let issuer = &self.services.keys.issuer;
+        match new.kind {
+            KeyKind::Link => {
+                issuer.create_link(new, maker, |folder| self.caller.may(Right::Add, folder)).boxed().await
+            }
+            KeyKind::Key | KeyKind::Public => issuer.create_key(new, maker).boxed().await,
+        }
     }
 
     /// Creates a key with chosen S3 credentials. All keys share one set of names, so only an admin of everything chooses.
@@ -26,6 +32,12 @@ impl GuardedServices {
     /// The caller as the maker of such a key, if it may create one.
     pub(super) async fn check_new_key(&self, kind: KeyKind, grants: &[Grant]) -> Result<Maker, WriteError> {
         let (maker, is_device) = self.maker(grants).await?;
+        if kind == KeyKind::Link
+            && grants.iter().any(|grant| matches!(grant.right, Right::Admin | Right::Share))
+        {
+            let why = "a link cannot have admin or share permission: give it read, get, add or write";
+            return Err(WriteError::Denied(why.to_owned()));
+        }
         let may = |grant: &Grant| match kind {
             KeyKind::Link => self.caller.may_share(grant),
             KeyKind::Key if is_device => self.caller.holds(grant),

@@ -256,12 +256,24 @@ async fn a_folder_link_survives_changes_inside_and_ends_with_the_folder() {
 async fn an_upload_link_begins_with_its_folder_and_ends_with_it() {
     let gateway = Gateway::owned(&[]).await;
     let link = gateway.grant("link", "add", &["inbox/"]).await;
-    assert_eq!(gateway.node.names().await, [""; 0]);
+    assert_eq!(gateway.node.names().await, ["inbox/"]);
     assert_eq!(gateway.by(&link, "PUT /v1/files/inbox/a", "a").await.status, 200);
-    gateway.node.services.keys.sweep().await.unwrap();
-    assert_eq!(gateway.by(&link, "PUT /v1/files/inbox/b", "b").await.status, 200);
     run(&gateway, &[("POST /v1/folders/move", r#"{"from": "inbox/", "to": "done/"}"#)]).await;
     assert!(matches!(gateway.by(&link, "PUT /v1/files/inbox/c", "c").await.status, 401 | 403));
+}
+
+#[tokio::test]
+async fn a_stored_upload_link_to_a_missing_folder_is_bound_at_its_first_use() {
+    let gateway = Gateway::owned(&[]).await;
+    let link = gateway.grant("link", "add", &["inbox/"]).await;
+    run(&gateway, &[("DELETE /v1/folders/inbox/", "")]).await;
+    let records = &gateway.node.services.records;
+    let stored = records.scan::<Key>().await.unwrap().records.remove(0);
+    let unbound = Key { targets: Some([].into()), ..stored.value };
+    records.put(&stored.key, &unbound, Durability::Quorum).await.unwrap();
+    assert_eq!(gateway.by(&link, "PUT /v1/files/inbox/a", "a").await.status, 200);
+    run(&gateway, &[("POST /v1/folders/move", r#"{"from": "inbox/", "to": "done/"}"#)]).await;
+    assert!(matches!(gateway.by(&link, "PUT /v1/files/inbox/b", "b").await.status, 401 | 403));
 }
 
 #[tokio::test]

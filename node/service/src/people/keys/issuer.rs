@@ -58,13 +58,17 @@ pub(crate) struct KeyIssuer {
 }
 
 impl KeyIssuer {
+    /// Creates an access key or a public one.
     pub(crate) async fn create_key(
         &self,
         new: api::NewKey,
         maker: Maker,
     ) -> Result<api::CreatedKey, WriteError> {
-        let mut key = self.draft(new, maker).await?;
-        self.links.bind(&mut key).await?;
+        debug_assert!(new.kind != KeyKind::Link, "a link must be bound");
+        self.store_key(self.draft(new, maker).await?).await
+    }
+
+    async fn store_key(&self, key: Key) -> Result<api::CreatedKey, WriteError> {
         let created = self.with_secret(key.clone()).await?;
         self.records.put(&key.id, &key, Durability::Quorum).await?;
         self.known.forget(&key.id);

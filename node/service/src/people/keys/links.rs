@@ -23,7 +23,8 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::keys::{EditorSave, EditorSaves, LinkSelection, bind_link};
 use kepler_records::rights::{Credential, Ended, Facts, rights};
-use kepler_types::access::{Grant, Key, KeyId, KeyKind, Right};
+use kepler_records::sharing::person::rights_on;
+use kepler_types::access::{Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::{FileTracking, Revocation};
 use kepler_types::level;
 use kepler_types::name::Name;
@@ -63,8 +64,24 @@ impl Links {
         Ok(LinkSelection(items.buffered(AT_ONCE).try_collect().await?))
     }
 
-    /// Binds a link to those of its unbound targets that exist. The others are bound when they are first seen.
-    pub(super) async fn bind(&self, key: &mut Key) -> Result<(), WriteError> {
+    /// Binds a new link to all its targets. A missing folder is made if `may_make` allows it, and anything else that is
+    /// missing is refused.
+    pub(super) async fn bind_new(
+        &self,
+        link: &mut Key,
+        may_make: impl Fn(&Name) -> bool,
+    ) -> Result<(), WriteError> {
+        self.bind(link, may_make).await?;
+        match link.unbound().next() {
+            Some(missing) if link.targets.is_some() => {
+                Err(WriteError::NotFound(MissingResource::Name(missing)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Binds a link to those of its unbound targets that exist, or are folders that `may_make` allows.
+    async fn bind(&self, key: &mut Key, may_make: impl Fn(&Name) -> bool) -> Result<(), WriteError> {
         if !key.needs_binding() || !self.can_bind().await? {
             return Ok(());
         }
@@ -72,17 +89,20 @@ impl Links {
         let unbound: Vec<Name> = key.unbound().collect();
         let targets = key.targets.get_or_insert_with(BTreeMap::new);
         for name in unbound {
-            if let Some(file) = self.identify(&name).await? {
-                targets.insert(name, file);
-            }
+            let file = match self.identify(&name).await? {
+                None if name.is_folder() && may_make(&name) => self.write_marker(&name).await?,
+                found => found,
+            };
+            targets.extend(file.map(|file| (name, file)));
         }
         Ok(())
     }
 
-    /// Binds a stored link, if it needs that. A link that cannot be bound now works by name until it can.
+    /// Binds a stored link that is about to be used, if it needs that. Its upload would make a missing folder, so that is made
+    /// now. A link that cannot be bound now works by name until it can.
     pub(super) fn bind_stored<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let Err(error) = self.try_bind_stored(id).await {
+            if let Err(error) = self.try_bind_stored(id, &[Right::Add, Right::Write]).await {
                 debug!(%error, key = %id, "could not bind a link to its file; retrying later");
             }
         })
@@ -96,7 +116,7 @@ impl Links {
         let mut result = Ok(());
         for link in self.own_links().await?.iter().filter(|link| link.targets.is_none()) {
             // One failure must not leave the other links unbound.
-            result = result.and(self.try_bind_stored(&link.id).await);
+            result = result.and(self.try_bind_stored(&link.id, &[]).await);
         }
         result.inspect(|()| self.has_bound_links.store(true, Ordering::Relaxed))
     }
@@ -105,7 +125,7 @@ impl Links {
     pub(super) async fn sweep_links(&self) -> Result<(), WriteError> {
         let mut result = Ok(());
         for link in self.own_links().await? {
-            result = result.and(self.try_bind_stored(&link.id).await);
+            result = result.and(self.try_bind_stored(&link.id, &[]).await);
             result = result.and(self.revoke_if_ended(link).await);
         }
         result
@@ -171,20 +191,22 @@ impl Links {
         Ok(saves.any(|save| targets.contains_key(&save.name)))
     }
 
-    async fn try_bind_stored(&self, id: &KeyId) -> Result<(), WriteError> {
+    /// A missing folder is made if the link has one of the rights `makes_folder` on it.
+    async fn try_bind_stored(&self, id: &KeyId, makes_folder: &[Right]) -> Result<(), WriteError> {
         let here = self.records.get_local::<Key>(id).await?;
         if here.is_some_and(|stored| !stored.value.needs_binding()) || !self.can_bind().await? {
             return Ok(());
         }
         let Some(stored) = self.records.get::<Key>(id).await? else { return Ok(()) };
         let mut link = stored.value.clone();
-        self.bind(&mut link).await?;
-        // What an earlier release shared and is missing now was moved or deleted.
-        let is_read = |name: Name| {
-            let reads = |grant: &Grant| matches!(grant.right, Right::Read | Right::Get | Right::Admin);
-            link.grants.iter().any(|grant| grant.on == name.as_str() && reads(grant))
+        let has_any = |rights: &[Right], name: &Name| {
+            rights_on(&stored.value.grants, name).iter().any(|right| rights.contains(right))
         };
-        if stored.value.targets.is_none() && link.targets.is_some() && link.unbound().any(is_read) {
+        let is_read = |name: &Name| has_any(&[Right::Read, Right::Get, Right::Admin], name);
+        let was_bound = stored.value.targets.is_some();
+        self.bind(&mut link, |name| has_any(makes_folder, name) && (was_bound || !is_read(name))).await?;
+        // What an earlier release shared and is missing now was moved or deleted.
+        if !was_bound && link.targets.is_some() && link.unbound().any(|name| is_read(&name)) {
             return self.key_records.revoke_key(id, None).await;
         }
         if link != stored.value {
@@ -220,6 +242,11 @@ impl Links {
             (page, Consistency::Local) if page.files.is_empty() => return Err(self.names.no_quorum().into()),
             _ => {}
         }
+        self.write_marker(name).await
+    }
+
+    /// Gives a folder a marker, and returns its identity.
+    async fn write_marker(&self, name: &Name) -> Result<Option<String>, WriteError> {
         match self
             .records
             .write(name.clone(), EncodedRecord::default(), Precondition::Absent, Durability::Quorum)

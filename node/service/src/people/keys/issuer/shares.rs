@@ -1,4 +1,4 @@
-//! Creates a link to a selection, shows a link again, and changes its expiry. A link's secret follows from its id, so its address
+//! Creates a link, shows a link again, and changes its expiry. A link's secret follows from its id, so its address
 //! never changes.
 
 use std::collections::BTreeSet;
@@ -10,12 +10,24 @@ use kepler_records::keys::LinkSelection;
 use kepler_types::access::{Grant, Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::{KeyIssuer, Maker, expiry};
 use crate::{MissingResource, WriteError};
 
 impl KeyIssuer {
+    /// Creates a link to files and folders. A missing folder is made if `may_make` allows it.
+    pub(crate) async fn create_link(
+        &self,
+        new: api::NewKey,
+        maker: Maker,
+        may_make: impl Fn(&Name) -> bool,
+    ) -> Result<api::CreatedKey, WriteError> {
+        let mut link = self.draft(new, maker).await?;
+        self.links.bind_new(&mut link, may_make).await?;
+        self.store_key(link).await
+    }
+
     /// A link of `maker` with its secret, also one that has expired.
     pub(crate) async fn show_link(&self, id: &KeyId, maker: &Maker) -> Result<api::CreatedKey, WriteError> {
         let (link, grants) = self.link_of(id, maker).await?;
@@ -64,14 +76,11 @@ impl KeyIssuer {
         maker: Maker,
     ) -> Result<api::CreatedKey, WriteError> {
         let selection = self.links.select(names).await?;
-        let link = self.create_key(new, maker).await?;
-        if let Err(error) = self.records.put(&link.id, &selection, Durability::Quorum).await {
-            if let Err(error) = self.key_records.revoke_key(&link.id, None).await {
-                warn!(%error, key = %link.id, "could not revoke a link that has no selection");
-            }
-            return Err(error);
-        }
-        Ok(api::CreatedKey { grants: LinkSelection::grants(&selection.0), ..link })
+        let mut link = self.draft(new, maker).await?;
+        self.links.bind_new(&mut link, |_| false).await?;
+        // The selection comes first, so that no node sees the link without it.
+        self.records.put(&link.id, &selection, Durability::Quorum).await?;
+        Ok(api::CreatedKey { grants: LinkSelection::grants(&selection.0), ..self.store_key(link).await? })
     }
 }
 
