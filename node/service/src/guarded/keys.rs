@@ -86,7 +86,8 @@ impl GuardedServices {
         Ok(self.services.keys.authenticator.rights(id).await?.is_some_and(|rights| manages(rights.stored())))
     }
 
-    /// Revokes a key. On the minority side of a partition it takes effect there, and everywhere once the partition heals.
+    /// Revokes a key. On the minority side of a partition it takes effect only there, and fails as unfinished. It takes effect
+    /// everywhere once the partition heals.
     pub async fn revoke_key(&self, id: &KeyId) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         // An admin of everything may revoke a key that this node cannot read.

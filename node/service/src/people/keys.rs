@@ -1,8 +1,8 @@
 //! Access keys and users: all callers other than the holder of the API token.
 //!
-//! Keys, revocations and the master secret are records, so each node checks every key by itself, also during a partition. It
-//! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
-//! reaching it.
+//! Keys, revocations and the master secret are records, so each node can check every key by itself, also during a partition.
+//! It asks a majority before it refuses a key that it does not know, and when it has not caught up lately. A revocation takes
+//! effect on a node within [`FRESH`] of reaching it.
 //!
 //! Each layer is one type, which calls only those after it in this table. To follow a request, start at `authenticator`.
 //!
@@ -178,6 +178,7 @@ impl KeyLayers {
             key_records: key_records.clone(),
             rights: rights.clone(),
             links: links.clone(),
+            started_at: handles.store.now(),
         });
         let issuer = Arc::new(KeyIssuer {
             store: handles.store.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use kepler_api::Fate;
 use kepler_catalog::command::{Command, Consistency, Outcome, Refusal};
@@ -14,9 +15,11 @@ use kepler_store::Store;
 use kepler_types::level::Level;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
+use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin, Version, head};
 use kepler_types::view::View;
 use kepler_types::{level, name};
+use parking_lot::Mutex;
 use tokio::sync::{OnceCell, watch};
 
 use crate::{ListQuery, LiveName, MissingResource, Page, ReadError, WriteError};
@@ -30,6 +33,8 @@ pub struct Names {
     roster_status: watch::Receiver<RosterStatus>,
     /// Set once history is known to be on, which is for good.
     keeps_history: AtomicBool,
+    /// When the last [`Names::sync`] began that brought every acknowledged write.
+    synced_at: Mutex<Option<Instant>>,
 }
 
 /// How current the answer to a read has to be.
@@ -56,7 +61,15 @@ pub struct LiveVersions {
 impl Names {
     pub fn new(handles: &Handles, catalog: CatalogHandle) -> Self {
         let Handles { me, store, view, roster_status, .. } = handles.clone();
-        Self { me, store, catalog, view, roster_status, keeps_history: AtomicBool::new(false) }
+        Self {
+            me,
+            store,
+            catalog,
+            view,
+            roster_status,
+            keeps_history: AtomicBool::new(false),
+            synced_at: Mutex::default(),
+        }
     }
 
     /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
@@ -261,10 +274,18 @@ impl Names {
 
     /// Catches up with the other members. After [`Consistency::Majority`] this node has every acknowledged write.
     pub async fn sync(&self) -> Result<Consistency, CommandError> {
-        Ok(match self.catalog.command(Command::Sync).await? {
-            Outcome::Synced(consistency) => consistency,
-            _ => Consistency::Local,
-        })
+        let began = self.store.now();
+        let Outcome::Synced(Consistency::Majority) = self.catalog.command(Command::Sync).await? else {
+            return Ok(Consistency::Local);
+        };
+        let mut synced_at = self.synced_at.lock();
+        *synced_at = Some(began).max(*synced_at);
+        Ok(Consistency::Majority)
+    }
+
+    /// Whether this node is known to have every write that was acknowledged more than `age` ago.
+    pub fn is_synced_within(&self, age: Duration) -> bool {
+        self.synced_at.lock().is_some_and(|began| self.store.now().since(began) < age)
     }
 
     /// See [`Command::SeenForSnapshot`].

@@ -5,6 +5,7 @@
 //! 2. It then asks for [`Authenticator::caller`], which caches what the [`RightsReader`] finds.
 //! 3. `GuardedServices` checks each operation against that caller's grants.
 
+mod catch_up;
 mod link_passwords;
 mod link_reads;
 mod refusals;
@@ -18,6 +19,7 @@ use kepler_records::rights::Rights;
 use kepler_store::Store;
 use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::RestoredSecret;
+use kepler_types::time::Instant;
 
 use super::key_records::KeyRecords;
 use super::known::{ChosenKey, KnownKeys};
@@ -39,6 +41,7 @@ pub struct Authenticator {
     pub(super) key_records: Arc<KeyRecords>,
     pub(super) rights: Arc<RightsReader>,
     pub(super) links: Arc<Links>,
+    pub(super) started_at: Instant,
 }
 
 impl Authenticator {
@@ -111,6 +114,7 @@ impl Authenticator {
 
     fn admit<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Arc<Rights>>, ReadError>> {
         Box::pin(async move {
+            let has_caught_up = self.catch_up_on(std::slice::from_ref(id)).await?;
             let now = self.store.now();
             if id.kind() == KeyKind::Link {
                 // This binds a link of an earlier release, or revokes it if its target is missing.
@@ -123,7 +127,10 @@ impl Authenticator {
                     self.known.learn_owner(id, owner.clone());
                 }
             }
-            self.known.learn(id, rights.clone(), now);
+            // A majority may be back for the next request.
+            if has_caught_up || rights.is_none() {
+                self.known.learn(id, rights.clone(), now);
+            }
             Ok(rights)
         })
     }
@@ -146,16 +153,21 @@ impl Authenticator {
         if let Some(known) = self.known.public(now) {
             return Ok(known);
         }
+        let stored = self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records;
+        let ids: Vec<KeyId> = stored.into_iter().map(|stored| stored.key).collect();
+        let has_caught_up = self.catch_up_on(&ids).await?;
         let mut public = Vec::new();
-        for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
-            match self.rights.current(&stored.key).await {
+        for id in &ids {
+            match self.rights.current(id).await {
                 // Its creator's key is undecodable.
                 Err(ReadError::Undecodable(_)) => {}
                 rights => public.extend(rights?),
             }
         }
         let public = Arc::<[Rights]>::from(public);
-        self.known.learn_public(public.clone(), now);
+        if has_caught_up {
+            self.known.learn_public(public.clone(), now);
+        }
         Ok(public)
     }
 

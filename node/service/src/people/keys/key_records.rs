@@ -27,6 +27,9 @@ use crate::{MissingResource, ReadError, WriteError};
 /// How long an expired key or an ended link is still listed.
 const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
+const REVOKED_ALONE: &str = "the revocation is unfinished: this machine refuses the key, but the others accept it until \
+                             they reach this one. Revoke it again when a majority is running";
+
 /// The stored keys with their revocations, and the temporary keys of this node.
 pub struct KeyRecords {
     pub(super) store: Store,
@@ -92,16 +95,20 @@ impl KeyRecords {
         {
             return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
         }
-        // An ended link is listed while it has its records, and the caller may list again at once.
-        let mut awaits_deletion = id.kind() == KeyKind::Link && by.is_some();
         match self.records.put(id, &Revocation, Durability::Quorum).await {
-            Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. }) => {
+            Err(cause @ (WriteError::NoQuorum { .. } | WriteError::Unknown { .. })) => {
                 warn!(key = %id, "revoked a key on this node; other members follow when they are reachable");
                 self.records.put(id, &Revocation, Durability::Fast).await?;
-                awaits_deletion = false;
+                self.known.forget_permissions();
+                return Err(WriteError::Unfinished {
+                    left: REVOKED_ALONE.to_owned(),
+                    cause: Box::new(cause),
+                });
             }
             written => drop(written?),
         }
+        // An ended link is listed while it has its records, and the caller may list again at once.
+        let awaits_deletion = id.kind() == KeyKind::Link && by.is_some();
         self.known.forget_permissions();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
         let records = self.records.clone();

@@ -195,6 +195,11 @@ impl KnownKeys {
         known.people.insert(person.stored.id.clone(), (now, person));
     }
 
+    /// This node has caught up, which may have changed any folder.
+    pub fn forget_people(&self) {
+        self.0.lock().people.clear();
+    }
+
     pub fn has_met(&self, user: &KeyId) -> bool {
         self.0.lock().met.peek(user).is_some()
     }
