@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::access::{CallerId, Key, KeyId, User};
+use crate::access::{CallerId, Key, KeyId, Owner, User};
 use crate::record::{self, Cbor, EncodedRecord, Encoding, MalformedRecord, Record, Singleton, TooLarge};
 use crate::time::UnixMillis;
 
@@ -69,7 +69,14 @@ impl Cbor for SignIn {}
 /// It is no field of [`User`], because an earlier release would drop that when it rewrites the user.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct WelcomeIssuer(#[n(0)] pub CallerId);
+pub struct WelcomeIssuer {
+    /// The API token or a key. A device that signs itself out leaves the id of its user here.
+    #[n(0)]
+    pub by: CallerId,
+    /// The user of that key. The code ends with their present epoch.
+    #[n(1)]
+    pub user: Option<Owner>,
+}
 
 impl Record for WelcomeIssuer {
     const PREFIX: &'static str = "access/welcomes/";

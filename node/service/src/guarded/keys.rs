@@ -3,6 +3,7 @@
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
+use tracing::warn;
 
 use super::GuardedServices;
 use crate::common::error::RevokedKeyError;
@@ -98,7 +99,22 @@ impl GuardedServices {
                 return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
             }
         }
+        if self.caller.id.key() == Some(id)
+            && let Err(error) = self.prepare_sign_out(id).boxed().await
+        {
+            warn!(%error, key = %id, "the welcome links of a device may end with its sign-out");
+        }
         self.services.keys.key_records.revoke_key(id, self.by.clone()).await
+    }
+
+    /// Keeps the welcome codes of an admin's device valid.
+    async fn prepare_sign_out(&self, device: &KeyId) -> Result<(), WriteError> {
+        if self.caller.may_all(Right::Admin, "")
+            && let Some(user) = self.device_owner().await?
+        {
+            self.services.keys.accounts.pass_welcomes_to_user(device, &user).await?;
+        }
+        Ok(())
     }
 
     /// The names behind key ids. Ids cannot be guessed, so a caller knows only those in the history that it may read.

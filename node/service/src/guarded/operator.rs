@@ -141,7 +141,7 @@ impl OperatorServices<'_> {
         self.services.keys.accounts.remove_user(name).boxed().await
     }
 
-    /// Issues a code with which a user chooses a new password. It ends with the caller's key or admin permission.
+    /// Issues a code with which a user chooses a new password. It ends with the caller's admin permission.
     pub async fn welcome(&self, name: &UserName) -> Result<api::Welcome, AdminError> {
         self.services.keys.accounts.welcome(name, self.caller.clone()).boxed().await
     }

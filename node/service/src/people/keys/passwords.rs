@@ -38,8 +38,8 @@ pub enum PasswordError {
     UnknownLink,
     /// The welcome code cannot be spent.
     #[error(
-        "this welcome link is wrong, was already used or has expired, or its issuer has signed out or is no longer an admin: \
-         sign in with your password, or ask for a new link"
+        "this welcome link is wrong, was already used or has expired, or its issuer has signed other devices out or is no \
+         longer an admin: sign in with your password, or ask for a new link"
     )]
     UnknownCode,
     #[error("the password is wrong")]

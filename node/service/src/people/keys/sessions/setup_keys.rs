@@ -41,7 +41,7 @@ impl Sessions {
         let setup = rights.stored();
         self.pass_to_issuer::<Key>(setup, |key| &mut key.made_by).await?;
         self.pass_to_issuer::<Entry>(setup, |invitation| &mut invitation.made_by).await?;
-        self.pass_to_issuer::<WelcomeIssuer>(setup, |issuer| &mut issuer.0).await?;
+        self.pass_to_issuer::<WelcomeIssuer>(setup, |issuer| &mut issuer.by).await?;
         self.key_records.revoke_key(id, None).await?;
         info!(key = %id, "ended the key of a setup link, since an admin has signed in");
         Ok(())
