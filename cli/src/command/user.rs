@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use kepler_protocol::access::{Caller, Grant, Right, UserName};
 use kepler_protocol::api::endpoint::{
-    AddUser, ChangeSharing, ChangeUser, CreateWelcome, Json, ListQuotas, ListSecondFactors, ListUsers,
+    AddUser, ChangeSharing, ChangeUser, CreateWelcome, GetMe, Json, ListQuotas, ListSecondFactors, ListUsers,
     RemoveSecondFactor, RemoveUser, SignOut,
 };
 use kepler_protocol::api::{
@@ -237,6 +237,10 @@ async fn warn_if_only_admin(client: &Client, output: &Output, name: &UserName) -
     let Users { mut users } = client.call(ListUsers).send().await?;
     users.retain(|user| user.has_password && is_admin(&user.grants));
     if !matches!(&users[..], [only] if only.name.key() == name.key()) {
+        return Ok(());
+    }
+    // The node refuses to let them do this themselves, and says why.
+    if client.call(GetMe).send().await?.user.is_some_and(|me| me.name.key() == name.key()) {
         return Ok(());
     }
     let text = format!(

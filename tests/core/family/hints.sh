@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Hints fit the way that a node was installed, and the only admin is warned.
+# Hints fit the way that a node was installed, and the only admin is not lost by accident.
 . "$(dirname "$0")/../../harness/shell/family.sh"
 configure 1 KEPLER_SETTINGS_SOURCE=environment
 configure 2 INVOCATION_ID=1
@@ -31,9 +31,14 @@ new_member tom --admin >/dev/null
 kepler user add invited --admin >/dev/null 2>&1
 by "$maria" kepler user remove tom 2>said
 if grep 'only admin' said; then fail 'another admin was left'; fi
-by "$maria" kepler user set maria --revoke / 2>said
+refuses 'maria is the only admin' by "$maria" kepler user set maria --revoke /
+refuses 'maria is the only admin' by "$maria" kepler user remove Maria
+refuses 'maria is the only admin' by "$maria" kepler user link maria --sign-out
+ok 'the only admin who can sign in cannot lock herself out'
+
+kepler user set maria --revoke / 2>said
 grep -q 'maria is the only admin' said
 kepler user set maria --admin
-by "$maria" kepler user remove Maria 2>said
+kepler user remove Maria 2>said
 grep -q 'Maria is the only admin' said
-ok 'the only admin who can sign in is warned'
+ok 'the API token is warned'

@@ -138,6 +138,7 @@ impl OperatorServices<'_> {
 
     /// Removes a user with their devices, keys and links. Their files stay.
     pub async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
+        self.services.keys.accounts.check_not_last_admin(name, self.caller).boxed().await?;
         self.services.keys.accounts.remove_user(name).boxed().await
     }
 

@@ -44,6 +44,10 @@ impl GuardedServices {
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
         let before = self.services.keys.accounts.bound_person(name).boxed().await?;
+        let whole_store = Grant { right: Right::Admin, on: String::new() };
+        if change.grants.as_ref().is_some_and(|grants| !grants.contains(&whole_store)) {
+            self.services.keys.accounts.check_not_last_admin(name, &self.caller.id).boxed().await?;
+        }
         let mut added = change.grants.clone().unwrap_or_default();
         check_effect(&User { grants: added.clone(), ..before.user.clone() }, &before.user.grants)?;
         added.retain(|grant| !before.user.grants.contains(grant));
@@ -71,6 +75,9 @@ impl GuardedServices {
         };
         if request.forget_password || me.is_none_or(|me| me.key() != name.key()) {
             self.check_operator().await?;
+        }
+        if request.forget_password {
+            self.services.keys.accounts.check_not_last_admin(&name, &self.caller.id).boxed().await?;
         }
         let kept = if request.keep_this_device { self.caller.id.key().cloned() } else { None };
         self.services.keys.accounts.sign_out(&name, kept, request.forget_password).boxed().await

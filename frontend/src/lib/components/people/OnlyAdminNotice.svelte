@@ -8,7 +8,10 @@
 <p class="notice tone-warn break" role="alert">
 	<Icon name="warn" />
 	<span>
-		{name === session.user?.name ? 'You are' : `${name} is`} the only administrator. Make someone else one first. Otherwise you get back in only with
-		<code>kepler open</code> on one of the machines.
+		{#if name === session.user?.name}
+			You are the only administrator. Make someone else one first.
+		{:else}
+			{name} is the only administrator. Make someone else one first. Otherwise you get back in only with <code>kepler open</code> on one of the machines.
+		{/if}
 	</span>
 </p>

@@ -1,6 +1,7 @@
 <!-- Makes a welcome link for a user who has a password, and offers to sign them out everywhere. -->
 <script lang="ts">
 	import { api, type Welcome } from '$lib/api';
+	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from '../Dialog.svelte';
 
@@ -16,8 +17,12 @@
 
 <Dialog title="Reset the password of {user}" busy={submission.busy} {onclose}>
 	<p class="break">You get a welcome link, with which {user} chooses a new password.</p>
-	<label class="choice"><input type="checkbox" bind:checked={signsOut} />Sign out everywhere, and end the old password now</label>
-	<p class="hint">For a lost device or a stolen password. Apps then need new keys.</p>
+	{#if user === session.user?.name}
+		<p class="hint">If you lost a device, change your password under Account instead.</p>
+	{:else}
+		<label class="choice"><input type="checkbox" bind:checked={signsOut} />Sign out everywhere, and end the old password now</label>
+		<p class="hint">For a lost device or a stolen password. Apps then need new keys.</p>
+	{/if}
 	{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>

@@ -172,6 +172,30 @@ impl Accounts {
         Ok(())
     }
 
+    /// Fails if `by` is a key of the user `name`, and no other admin can sign in. Call it before that user loses their admin
+    /// permission or their password.
+    pub(crate) async fn check_not_last_admin(
+        &self,
+        name: &UserName,
+        by: &CallerId,
+    ) -> Result<(), AdminError> {
+        let Some(id) = by.key() else { return Ok(()) };
+        let Some(me) = self.key_records.stored_key(id).await?.and_then(|key| key.owner) else {
+            return Ok(());
+        };
+        if self.users.user(name).await?.is_none_or(|user| user.id != me.id) {
+            return Ok(());
+        }
+        let users = self.users.users().await?;
+        if users.iter().any(|other| other.id != me.id && other.password.is_some() && is_admin(other)) {
+            return Ok(());
+        }
+        Err(AdminError::Conflict(format!(
+            "{} is the only admin, and would be locked out: make someone else an admin first, or use the API token",
+            me.name
+        )))
+    }
+
     /// Ends a user's app keys, and all their devices except `kept`.
     pub(crate) async fn sign_out(
         &self,
