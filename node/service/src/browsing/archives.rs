@@ -73,7 +73,12 @@ pub struct Archive {
     pub fingerprint: String,
     /// Whether the listing has every acknowledged write.
     pub consistency: Consistency,
+    /// The prefix of its entries' names.
+    folder: String,
     entries: Vec<Entry>,
+    /// Whether it breaks off at a file that was deleted or moved since it was planned.
+    pub(crate) needs_present_files: bool,
+    names: Arc<Names>,
     reader: Arc<Reader>,
     tasks: Tasks,
     checksums: Arc<Checksums>,
@@ -84,6 +89,8 @@ struct Entry {
     member: Member,
     /// `None` for a folder or an empty file.
     source: Option<Source>,
+    /// Its path in the store, if the member has another one.
+    stored_path: Option<Box<str>>,
 }
 
 /// What it takes to read a file.
@@ -118,6 +125,8 @@ impl Archives {
             }
         }
         let Plan { mut entries, share, .. } = plan;
+        let folder = folder.to_owned();
+        let names = self.names.clone();
         let reader = self.reader.clone();
         let tasks = self.tasks.clone();
         let checksums = self.checksums.clone();
@@ -128,7 +137,19 @@ impl Archives {
             drop(turn);
             let length = zip::length(entries.iter().map(|entry| &entry.member));
             let fingerprint = fingerprint(&entries);
-            Archive { length, fingerprint, consistency, entries, reader, tasks, checksums, _memory: share }
+            Archive {
+                length,
+                fingerprint,
+                consistency,
+                folder,
+                entries,
+                needs_present_files: false,
+                names,
+                reader,
+                tasks,
+                checksums,
+                _memory: share,
+            }
         });
         Ok(laid_out.await.map_err(|error| ReadError::Store(error.into()))?)
     }
@@ -172,7 +193,7 @@ impl Archive {
 fn fingerprint(entries: &[Entry]) -> String {
     let mut hash = digest::Context::new(&digest::SHA256);
     let mut directory = zip::Directory::default();
-    for Entry { member, source } in entries {
+    for Entry { member, source, .. } in entries {
         hash.update(&member.header());
         hash.update(&directory.add(member, 0));
         if let Some(source) = source {
@@ -228,7 +249,13 @@ impl Entry {
             is_executable: meta.mode.is_some_and(|mode| mode & 0o100 != 0),
         };
         let source = Source { root: content.root, chunks: content.chunks, dot: version.dot };
-        Some(Self { member, source: (size > 0).then_some(source) })
+        let stored_path = (member.path != path).then(|| path.into());
+        Some(Self { member, source: (size > 0).then_some(source), stored_path })
+    }
+
+    /// Its path in the store, relative to the archive's folder.
+    fn stored_path(&self) -> &str {
+        self.stored_path.as_deref().unwrap_or(&self.member.path)
     }
 }
 

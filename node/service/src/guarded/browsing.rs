@@ -47,8 +47,10 @@ impl GuardedServices {
 
     /// Plans an archive of `folder`, or of the `selection` of files and folders in it. An empty `folder` is the whole store.
     pub async fn archive(&self, folder: &str, selection: Option<&[Name]>) -> Result<Archive, ArchiveError> {
-        let archive = self.services.archives.plan(folder, &self.archive_parts(folder, selection)).await?;
+        let mut archive = self.services.archives.plan(folder, &self.archive_parts(folder, selection)).await?;
         self.confirm_link(None).await?;
+        // A guest has no trash, so deleting a file takes it away.
+        archive.needs_present_files = !self.caller.knows_cluster;
         Ok(archive)
     }
 

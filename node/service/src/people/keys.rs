@@ -66,7 +66,7 @@ use self::oidc_visits::{OidcVisits, VisitLimits};
 use self::passwords::Passwords;
 pub use self::passwords::{PasswordError, SecondFactorError};
 use self::reset::KeyReset;
-pub(crate) use self::rights::RightsReader;
+pub(crate) use self::rights::{BEFORE_EXPIRY, RightsReader};
 use self::saves::SaveFollower;
 use self::second_factors::{SecondFactors, UnstoredAttempts};
 pub(crate) use self::secrets::Secrets;

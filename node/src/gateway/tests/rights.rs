@@ -121,6 +121,9 @@ async fn an_app_key_that_followed_a_folder_does_not_return_to_its_old_name() {
 /// Larger than the buffers of a connection.
 const LARGE_BYTES: usize = 24 << 20;
 
+/// A download is checked once a second, and nothing shows when that is due.
+const NEXT_CHECK: Duration = Duration::from_millis(1_100);
+
 /// Starts a download, and reads no more than its first bytes.
 async fn begin_download(gateway: &Gateway, token: Option<&str>, path: &str) -> Client {
     let authorization = token.map(|token| format!("\r\nAuthorization: Bearer {token}")).unwrap_or_default();
@@ -162,8 +165,7 @@ async fn a_running_download_stops_only_when_its_own_files_are_taken_away() {
     gateway.succeed(OWNER, "DELETE /v1/folders/deleted/", Value::Null).await;
     gateway.set_grants("carl", json!([read("new-name/")])).await;
     gateway.succeed(OWNER, &format!("DELETE /v1/keys/{}", public.as_str().unwrap()), Value::Null).await;
-    // A download is checked once a second, and nothing shows when that is due.
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    tokio::time::sleep(NEXT_CHECK).await;
     let mut wrong = Vec::new();
     for (mut download, path, finishes) in downloads {
         if download.answer(false).await.is_ok() != finishes {
@@ -171,6 +173,35 @@ async fn a_running_download_stops_only_when_its_own_files_are_taken_away() {
         }
     }
     assert_eq!(wrong, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_guests_download_stops_at_a_deleted_file_but_not_at_an_expiry() {
+    let gateway = Gateway::owned(&["flat/secret", "party/b?", "party/b", "party/B"]).await;
+    for name in ["flat/a film", "party/a film", "party/c gone", "www/film"] {
+        gateway.store(name, vec![7; LARGE_BYTES]).await;
+    }
+    let link = gateway.grant("link", "read", &["flat/", "party/"]).await;
+    let secret = begin_download(&gateway, Some(&link), "/v1/archive/flat/").await;
+    let gone = begin_download(&gateway, Some(&link), "/v1/files/party/c%20gone").await;
+    gateway.succeed(OWNER, "DELETE /v1/files/flat/secret", Value::Null).await;
+    gateway.move_as(OWNER, "party/c gone", "private").await;
+    let renumbered = begin_download(&gateway, Some(&link), "/v1/archive/party/").await;
+
+    let public = json!({ "kind": "public", "grants": grants(&["read"], "www/") });
+    let id = gateway.succeed(OWNER, "POST /v1/keys", public).await.json()["id"].take();
+    let expired = begin_download(&gateway, None, "/v1/files/www/film").await;
+    let records = &gateway.node.services.records;
+    let stored = records.get::<Key>(&id.as_str().unwrap().parse().unwrap()).await.unwrap().unwrap();
+    let ended = Key { expires: Some(stored.value.created_at), ..stored.value };
+    records.put(&stored.key, &ended, Durability::Quorum).await.unwrap();
+
+    tokio::time::sleep(NEXT_CHECK).await;
+    let mut finished = Vec::new();
+    for mut download in [secret, gone, renumbered, expired] {
+        finished.push(download.answer(false).await.is_ok());
+    }
+    assert_eq!(finished, [false, false, true, true]);
 }
 
 #[tokio::test]

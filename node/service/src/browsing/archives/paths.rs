@@ -39,7 +39,9 @@ pub fn make_distinct(entries: &mut Vec<Entry>) {
     for twins in keys.chunk_by(|a, b| a.0 == b.0).filter(|twins| !twins[0].0.ends_with('/')) {
         let mut numbers = 2..=usize::MAX;
         for (_, at) in twins.iter().skip(usize::from(!is_folder(&twins[0].0))) {
-            let path = &mut entries[*at].member.path;
+            let entry = &mut entries[*at];
+            entry.stored_path = Some(entry.stored_path().into());
+            let path = &mut entry.member.path;
             let free = numbers.by_ref().map(|number| numbered(path, number)).find(|candidate| {
                 let key = fold(candidate);
                 first_from(&key) != key && !is_folder(&key) && given.insert(key)
@@ -107,6 +109,7 @@ mod tests {
 
     fn distinct(names: &[&str]) -> Vec<String> {
         let entry = |name: &&str| Entry {
+            stored_path: None,
             member: Member { path: portable(name), size: 0, modified: 0, is_executable: false },
             source: None,
         };

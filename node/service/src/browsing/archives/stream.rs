@@ -15,7 +15,7 @@ use super::output::{Output, overlap};
 use super::prefetch::Prefetch;
 use super::zip::{self, Directory};
 use super::{Archive, Entry, Source};
-use crate::{ByteStream, ReadError};
+use crate::{ByteStream, MissingResource, ReadError};
 
 impl Archive {
     /// The bytes of `range`, which must lie within the archive. Dropping the stream ends all reading.
@@ -130,17 +130,29 @@ impl Archive {
         parts.collect()
     }
 
+    async fn check_present(&self, entry: &Entry) -> Result<(), ReadError> {
+        let name = format!("{}{}", self.folder, entry.stored_path());
+        match name.parse() {
+            Ok(name) if self.names.local_head(&name).await?.is_some() => Ok(()),
+            _ => Err(ReadError::NotFound(MissingResource::Permission)),
+        }
+    }
+
     /// Adds the `bytes` of a part of an entry to its checksum, and sends them if there is an `output`.
     async fn consume(
         &self,
-        Entry { member, source }: &Entry,
+        entry: &Entry,
         part: Range<u64>,
         mut bytes: ByteStream,
         checksum: &mut Prefix,
         mut output: Option<&mut Output>,
     ) -> Result<(), ReadError> {
+        let Entry { member, source, .. } = entry;
         let mut offset = part.start;
         while let Some(piece) = bytes.next().await {
+            if self.needs_present_files && output.is_some() {
+                self.check_present(entry).await?;
+            }
             let piece = piece.map_err(|error| match member.path.parse() {
                 Ok(name) => error.of_file(&name),
                 Err(_) => error,

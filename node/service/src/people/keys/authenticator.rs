@@ -14,10 +14,11 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use kepler_api::ChosenId;
+use kepler_base::clock::wall_clock;
 use kepler_records::keys::KeyAlias;
 use kepler_records::rights::Rights;
 use kepler_store::Store;
-use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Right};
+use kepler_types::access::{Caller, CallerId, Grant, KeyId, KeyKind, Right};
 use kepler_types::key_records::RestoredSecret;
 use kepler_types::time::Instant;
 
@@ -153,18 +154,8 @@ impl Authenticator {
         if let Some(known) = self.known.public(now) {
             return Ok(known);
         }
-        let stored = self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records;
-        let ids: Vec<KeyId> = stored.into_iter().map(|stored| stored.key).collect();
-        let has_caught_up = self.catch_up_on(&ids).await?;
-        let mut public = Vec::new();
-        for id in &ids {
-            match self.rights.current(id).await {
-                // Its creator's key is undecodable.
-                Err(ReadError::Undecodable(_)) => {}
-                rights => public.extend(rights?),
-            }
-        }
-        let public = Arc::<[Rights]>::from(public);
+        let has_caught_up = self.catch_up_on(&self.rights.public_ids().await?).await?;
+        let public = Arc::<[Rights]>::from(self.rights.public(wall_clock()).await?);
         if has_caught_up {
             self.known.learn_public(public.clone(), now);
         }

@@ -13,7 +13,7 @@ use kepler_records::rights::{
     Credential, Ended, Facts, Identities, MAX_CREATORS, Rights, creator_of, rights,
 };
 use kepler_records::sharing::person::Person;
-use kepler_types::access::{Key, KeyId};
+use kepler_types::access::{Key, KeyId, KeyKind};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
@@ -25,6 +25,9 @@ use crate::storage::{Names, Records};
 
 /// Names that are looked up at a time.
 pub(super) const AT_ONCE: usize = 8;
+
+/// A time at which no key has expired.
+pub(crate) const BEFORE_EXPIRY: UnixMillis = UnixMillis(0);
 
 /// Evaluates keys and links.
 pub(crate) struct RightsReader {
@@ -42,7 +45,25 @@ impl RightsReader {
 
     /// The same as if no key ever expired, for what a key has begun and may finish.
     pub(crate) async fn ignoring_expiry(&self, id: &KeyId) -> Result<Option<Rights>, ReadError> {
-        Ok(self.evaluate(id, UnixMillis(0)).await?.ok())
+        Ok(self.evaluate(id, BEFORE_EXPIRY).await?.ok())
+    }
+
+    /// The public keys that are in force, with their expiry judged at `now`.
+    pub(crate) async fn public(&self, now: UnixMillis) -> Result<Vec<Rights>, ReadError> {
+        let mut public = Vec::new();
+        for id in self.public_ids().await? {
+            match self.evaluate(&id, now).await {
+                // Its creator's key is undecodable.
+                Err(ReadError::Undecodable(_)) => {}
+                rights => public.extend(rights?),
+            }
+        }
+        Ok(public)
+    }
+
+    pub(super) async fn public_ids(&self) -> Result<Vec<KeyId>, ReadError> {
+        let stored = self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records;
+        Ok(stored.into_iter().map(|stored| stored.key).collect())
     }
 
     fn evaluate<'a>(
