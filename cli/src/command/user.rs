@@ -190,9 +190,7 @@ async fn set(
     if is_admin(&user.grants) && !is_admin(&grants) {
         warn_if_only_admin(client, output, &user.name).await?;
     }
-    for folder in &unlisted {
-        remove_from_deleted(client, output, &user, folder).await?;
-    }
+    remove_from_deleted(client, output, &user, &unlisted).await?;
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
@@ -213,18 +211,29 @@ async fn set(
 }
 
 /// A user's grants do not list the deleted folders that they are a member of.
-async fn remove_from_deleted(client: &Client, output: &Output, user: &UserInfo, folder: &str) -> Result<()> {
-    let why =
-        format!("there is no permission on /{folder} to revoke, and nothing was changed: {}", describe(user));
-    let Some(name) = folder.parse::<Name>().ok().filter(Name::is_folder) else {
-        bail!(Failure::NotFound(why))
-    };
+async fn remove_from_deleted(
+    client: &Client,
+    output: &Output,
+    user: &UserInfo,
+    folders: &[String],
+) -> Result<()> {
     let removal = RoleChange { user: user.name.clone(), role: FolderRole::None };
-    match client.call_with(ChangeSharing { name }, &removal).send().await {
-        Err(error) if matches!(error.status(), Some(404 | 409)) => bail!(Failure::NotFound(why)),
-        removed => removed?,
-    };
-    output.note(&format!("removed {} from the deleted folder {folder}", user.name));
+    let mut nothing = "nothing";
+    for folder in folders {
+        let why = format!(
+            "there is no permission on /{folder} to revoke, and {nothing} was changed: {}",
+            describe(user)
+        );
+        let Some(name) = folder.parse::<Name>().ok().filter(Name::is_folder) else {
+            bail!(Failure::NotFound(why))
+        };
+        match client.call_with(ChangeSharing { name }, &removal).send().await {
+            Err(error) if matches!(error.status(), Some(404 | 409)) => bail!(Failure::NotFound(why)),
+            removed => removed?,
+        };
+        output.note(&format!("removed {} from the deleted folder {folder}", user.name));
+        nothing = "nothing else";
+    }
     Ok(())
 }
 

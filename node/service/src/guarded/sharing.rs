@@ -91,11 +91,18 @@ impl GuardedServices {
         }
         let overview = self.overview().await?;
         let person = keys.accounts.bound_person(user).await?;
-        if !self.may_manage(folder, &overview) || person.deleted_folders().all(|gone| gone.name() != folder) {
+        let deleted: Vec<&SharedFolder> =
+            person.deleted_folders().filter(|gone| gone.name() == folder).collect();
+        // Owning a later folder of the same name is not enough, and only an admin removes an owner.
+        let is_above = |owned: &Name| owned != folder && folder.as_str().starts_with(owned.as_str());
+        let may_as_owner = overview.me.as_ref().is_some_and(|me| me.owned().any(is_above))
+            && self.may_manage(folder, &overview)
+            && deleted.iter().all(|gone| !gone.members[&person.user.id].is_owner);
+        if deleted.is_empty() || !self.is_admin() && !may_as_owner {
             return Ok(false);
         }
-        keys.accounts.leave_deleted(&person, folder).await?;
-        Ok(person.roles_in(folder).is_empty())
+        keys.accounts.leave_deleted(&person, &deleted).await?;
+        Ok(person.roles_in(folder).is_empty() || !self.folder_exists(folder).await?)
     }
 
     /// The user whose device or app key the caller is.

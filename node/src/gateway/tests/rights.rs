@@ -228,6 +228,23 @@ async fn a_member_of_a_deleted_folder_can_be_removed() {
 }
 
 #[tokio::test]
+async fn only_the_owner_of_a_folder_above_removes_a_member_of_a_deleted_one() {
+    let gateway = Gateway::owned(&["anna/trip/a", "taxes/a"]).await;
+    let anna = gateway.add_user("anna", json!([])).await;
+    let ben = gateway.add_user("ben", grants(&["read"], "taxes/")).await;
+    gateway.set_role(&anna, "anna/trip/", "ben", "read").await;
+    gateway.succeed(&anna, "DELETE /v1/folders/anna/trip/", Value::Null).await;
+    gateway.succeed(OWNER, "DELETE /v1/folders/taxes/", Value::Null).await;
+    gateway.store("taxes/b", "another folder").await;
+    gateway.set_role(OWNER, "taxes/", "anna", "owner").await;
+
+    gateway.set_role(&anna, "anna/trip/", "ben", "none").await;
+    let removal = json!({ "user": "ben", "role": "none" }).to_string();
+    assert_eq!(gateway.by(&anna, "PATCH /v1/sharing/taxes/", removal).await.status, 409);
+    assert_eq!(gateway.trash(&ben).await, ["taxes/a"]);
+}
+
+#[tokio::test]
 async fn the_feed_tells_a_guest_only_the_names_that_were_deleted_since_the_sharing() {
     let gateway = Gateway::owned(&["flat/lease", "flat/plan"]).await;
     let cursor = async || gateway.by(OWNER, "GET /v1/changes", "").await.json()["cursor"].take();

@@ -162,12 +162,16 @@ impl Accounts {
         Ok(())
     }
 
-    /// Takes a user out of the deleted folders that had this name.
-    pub(crate) async fn leave_deleted(&self, person: &Person, name: &Name) -> Result<(), WriteError> {
-        for folder in person.deleted_folders().filter(|folder| folder.name() == name) {
+    /// Takes a user out of these deleted folders.
+    pub(crate) async fn leave_deleted(
+        &self,
+        person: &Person,
+        folders: &[&SharedFolder],
+    ) -> Result<(), WriteError> {
+        for folder in folders {
             self.shared_folders.leave_deleted(&person.user.id, folder).await?;
+            info!(user = %person.user.name, folder = %folder.name(), "removed a member from a deleted folder");
         }
-        info!(user = %person.user.name, folder = %name, "removed a member from a deleted folder");
         self.revoke_useless(&person.stored).boxed().await;
         Ok(())
     }
