@@ -10,7 +10,7 @@ use kepler_records::keys::LinkSelection;
 use kepler_types::access::{Grant, Key, KeyId, KeyKind};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{KeyIssuer, Maker, expiry};
 use crate::{MissingResource, WriteError};
@@ -80,7 +80,14 @@ impl KeyIssuer {
         self.links.bind_new(&mut link, |_| false).await?;
         // The selection comes first, so that no node sees the link without it.
         self.records.put(&link.id, &selection, Durability::Quorum).await?;
-        Ok(api::CreatedKey { grants: LinkSelection::grants(&selection.0), ..self.store_key(link).await? })
+        let id = link.id.clone();
+        let created = self.store_key(link).await;
+        if created.is_err()
+            && let Err(error) = self.records.delete::<LinkSelection>(&id).await
+        {
+            warn!(%error, key = %id, "could not delete the selection of a link that was not created");
+        }
+        Ok(api::CreatedKey { grants: LinkSelection::grants(&selection.0), ..created? })
     }
 }
 
