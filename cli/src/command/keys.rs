@@ -126,17 +126,24 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
     ]
 }
 
-/// Revokes keys and links, one after another.
+/// Revokes keys and links, one after another. A failure does not spare the others.
 pub async fn revoke(client: &Client, output: &Output, given: &[String]) -> Result<()> {
     let mut ids = Vec::new();
     for text in given {
         ids.push(find_key(client, text).await?);
     }
+    let mut result = Ok(());
     for id in ids {
-        client.call(RevokeKey { id: id.clone() }).send().await.with_context(|| format!("revoke {id}"))?;
-        output.print(&json!({ "revoked": id }), |_| format!("revoked {id}"))?;
+        match client.call(RevokeKey { id: id.clone() }).send().await.with_context(|| format!("revoke {id}")) {
+            Ok(()) => output.print(&json!({ "revoked": id }), |_| format!("revoked {id}"))?,
+            Err(error) => {
+                if let Err(earlier) = std::mem::replace(&mut result, Err(error)) {
+                    output.error(&earlier);
+                }
+            }
+        }
     }
-    Ok(())
+    result
 }
 
 /// The key that an id or a chosen access key names.

@@ -67,8 +67,8 @@ ok 'a machine that starts alone keeps serving'
 start 2 3
 eventually kepler health
 crash 2 3
-refuses 'the revocation is unfinished' kepler key revoke "${revoked%%.*}"
-[ "$(status_at 1 "$revoked" family/old)" = 401 ]
+refuses 'the revocation is unfinished' kepler key revoke "${revoked%%.*}" "${kept%%.*}"
+for key in "$revoked" "$kept"; do [ "$(status_at 1 "$key" family/old)" = 401 ]; done
 start 2 3
 eventually kepler key revoke "${revoked%%.*}"
 ok 'a revocation without a majority is reported as unfinished'

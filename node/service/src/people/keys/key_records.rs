@@ -27,9 +27,6 @@ use crate::{MissingResource, ReadError, WriteError};
 /// How long an expired key or an ended link is still listed.
 const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
-const REVOKED_ALONE: &str = "the revocation is unfinished: this machine refuses the key, but the others accept it until \
-                             they reach this one. Revoke it again when a majority is running";
-
 /// The stored keys with their revocations, and the temporary keys of this node.
 pub struct KeyRecords {
     pub(super) store: Store,
@@ -100,10 +97,11 @@ impl KeyRecords {
                 warn!(key = %id, "revoked a key on this node; other members follow when they are reachable");
                 self.records.put(id, &Revocation, Durability::Fast).await?;
                 self.known.forget_permissions();
-                return Err(WriteError::Unfinished {
-                    left: REVOKED_ALONE.to_owned(),
-                    cause: Box::new(cause),
-                });
+                let left = format!(
+                    "the revocation is unfinished: this machine refuses the key, but the others accept it until they reach \
+                     this one. Run `kepler key revoke {id}` when a majority is up"
+                );
+                return Err(WriteError::Unfinished { left, cause: Box::new(cause) });
             }
             written => drop(written?),
         }
