@@ -116,6 +116,18 @@ refuses 'without its members' kepler restore -r Films/
 refuses 'there is no' ben cat Films/later
 ok 'a restored folder has its members, unless another folder has had its name'
 
+put Taxes/return Bills/gas
+kepler user set ben --read Taxes/ --read Bills/
+kepler rm -rf Taxes/ Bills/
+kepler user set ben --no-links
+ben ls --deleted -r Taxes/ | grep return
+kepler user set ben --revoke Taxes/
+kepler access Bills/ --revoke ben
+for folder in Taxes Bills; do kepler restore -r "$folder/"; done
+refuses 'there is no' ben cat Taxes/return
+refuses 'there is no' ben cat Bills/gas
+ok 'a member can be removed from a deleted folder, and no other change removes them'
+
 kepler rm -rf ben/
 put ben/later
 kepler access --json >access.json
