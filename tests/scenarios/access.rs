@@ -1,5 +1,8 @@
 //! Who may do what: callers by doors by verbs, and a key that is revoked while the network is split.
 
+use std::cell::Cell;
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, client, client_with};
@@ -300,6 +303,39 @@ async fn a_key_revoked_on_one_side_of_a_split_is_dead_on_both_after_it() -> Resu
         ensure!(!opens(node, key).await, "{} is back at node {node}", key.id);
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn a_key_revoked_on_one_side_gets_nothing_while_the_split_heals() -> Result<()> {
+    let cluster = Cluster::start_apart(3, &[]).await?;
+    let (near, apart) = (&cluster.nodes[0], &cluster.nodes[2]);
+    let grants = json!([{ "right": "read", "on": "/" }, { "right": "write", "on": "/" }]);
+    let key = make_key(near, json!({ "grants": grants })).await?;
+    ensure!(ask(apart, Door::Http, Some(&key), Method::PUT, "a", "").await?.0 == 200);
+    cluster.network().split(&[&[0, 1], &[2]])?;
+    revoke(near, &key).await?;
+    near.put("new", "a secret").await?;
+    // A node trusts its own keys for this long after it has last caught up.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    // The requests overlap, so that some are waiting for a majority when it returns.
+    let failures = Cell::new(0);
+    let retry = async |method: Method, name: &str, delay_millis: u64| {
+        tokio::time::sleep(Duration::from_millis(delay_millis)).await;
+        try_eventually("the key is refused", async || {
+            let (status, _) = ask(apart, Door::Http, Some(&key), method.clone(), name, "").await?;
+            ensure!(status != 200, "a revoked key could {method} {name}");
+            failures.set(failures.get() + 1);
+            Ok(status == 401)
+        })
+        .await
+    };
+    let clients =
+        (0..8).flat_map(|at| [retry(Method::GET, "new", at * 400), retry(Method::PUT, "a", at * 400)]);
+    let heal = async {
+        eventually("the clients have begun to retry", async || failures.get() >= 4).await?;
+        cluster.network().heal()
+    };
+    futures::try_join!(futures::future::try_join_all(clients), heal).map(drop)
 }
 
 /// Gives every node these cluster keys, one node after another.

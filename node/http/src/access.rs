@@ -297,9 +297,11 @@ fn nobody() -> Caller {
 
 /// The caller of a ticket: it may read the ticket's subject, as far as its `holder` may.
 fn narrowed(holder: Caller, subject: &Subject) -> Option<Caller> {
-    let read = |on: &str| Grant { right: Right::Read, on: on.to_owned() };
     let grants = match subject {
-        Subject::File { name, .. } => vec![holder.may(Right::Read, name).then(|| read(name.as_str()))?],
+        Subject::File { name, .. } => {
+            let right = if holder.may_list(name) { Right::Read } else { Right::Get };
+            vec![holder.may(Right::Read, name).then(|| Grant { right, on: name.to_string() })?]
+        }
         // The ticket is accepted for no other call, and that one reads only the signed folder.
         Subject::Archive { .. } => holder.grants,
     };

@@ -16,6 +16,7 @@ mod object_versions;
 mod oidc;
 mod operator;
 mod purging;
+mod rechecks;
 mod retention;
 mod saves;
 mod second_factors;
@@ -39,7 +40,7 @@ use kepler_records::history::object_version::Protection;
 use kepler_records::lock::{Lock, is_within};
 use kepler_records::multipart::CompleteRequest;
 use kepler_records::rename::Rename;
-use kepler_types::access::{Caller, CallerId, KeyKind, Right};
+use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::Fitness;
@@ -55,7 +56,6 @@ use tracing::debug;
 
 pub use self::operator::OperatorServices;
 use crate::cluster::invitations::LOCK_OUT_UNFINISHED;
-use crate::common::error::RevokedKeyError;
 use crate::{
     Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
     InviteError, ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, ReadError, Receipt,
@@ -129,41 +129,6 @@ impl GuardedServices {
             return format!("this link may not {action}");
         }
         self.services.keys.authenticator.refusal(&self.caller, action)
-    }
-
-    /// Fails if the caller's key or token has ended since the request began: a body can take a long time to arrive.
-    /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
-    async fn check_not_revoked(&self) -> Result<(), RevokedKeyError> {
-        let is_revoked = match self.caller.id.key() {
-            Some(id) => match self.services.keys.authenticator.rights(id).await {
-                // A user or a selection can also lose a part of its permissions.
-                Ok(Some(rights)) if rights.grants() != self.caller.grants => {
-                    let present = rights.caller();
-                    !self.caller.grants.iter().all(|grant| present.holds(grant))
-                }
-                found => matches!(found, Ok(None)),
-            },
-            None => self.granted.is_cancelled() || self.has_lost_public_grant().await,
-        };
-        if is_revoked { Err(RevokedKeyError) } else { Ok(()) }
-    }
-
-    /// Whether the caller came in by public grants, of which one has ended. `get` allows nothing that is checked twice.
-    async fn has_lost_public_grant(&self) -> bool {
-        if self.caller.id != CallerId::Anyone || self.caller.knows_cluster {
-            return false;
-        }
-        let Ok(public) = self.services.keys.authenticator.public().await else { return false };
-        self.caller.grants.iter().any(|grant| grant.right != Right::Get && !public.contains(grant))
-    }
-
-    /// Fails if the caller is a link whose file or folder has ended. Call it after a read, with the `version` if one was
-    /// read: a check beforehand would race with a move and a write.
-    async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
-        match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
-            Some(id) => self.services.keys.authenticator.confirm_link_read(id, &self.caller, version).await,
-            None => Ok(()),
-        }
     }
 
     fn check_read(&self, name: &Name) -> Result<(), ReadError> {
@@ -337,6 +302,7 @@ impl GuardedServices {
             self.check_protection(protection)?;
             request.name = self.name_for_new_file(request.name)?;
             request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
+            self.confirm_write(&request.name, request.durability).await?;
             let sources = history::sources_of(&request.pieces);
             self.check_marker_sources(&request.name, &sources).await?;
             self.check_sources(sources).await?;
@@ -353,7 +319,7 @@ impl GuardedServices {
             None => self.check_read(name)?,
         }
         let file = self.services.files.open(name, version).await?;
-        self.confirm_link(Some(&file.version)).await?;
+        self.confirm_read(Some(&file.version), file.consistency).await?;
         Ok(self.file_while_permitted(file))
     }
 
@@ -373,7 +339,7 @@ impl GuardedServices {
             self.check_read(name)?;
         }
         let (head, consistency) = self.services.names.look_up(name, freshness).await?;
-        self.confirm_link(Some(&head)).await?;
+        self.confirm_read(Some(&head), consistency).await?;
         Ok((head, consistency))
     }
 
@@ -387,6 +353,7 @@ impl GuardedServices {
     ) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         self.check_write(name)?;
+        self.confirm_write(name, durability).await?;
         self.ending(name, self.delete_file(name, version, precondition, durability)).await
     }
 
@@ -403,6 +370,7 @@ impl GuardedServices {
         self.check_read(&from)?;
         self.check_write(&from)?;
         self.check_write(&to)?;
+        self.confirm_write(&from, durability).await?;
         let rename = Rename { from: from.clone(), version, to, precondition, durability };
         self.ending(&from, self.move_file(rename)).await.map_err(|error| self.redact_error(error))
     }
@@ -411,7 +379,7 @@ impl GuardedServices {
     pub async fn stat(&self, name: &Name) -> Result<api::Stat, ReadError> {
         self.check_read(name)?;
         let mut stat = self.services.files.stat(name).await?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, Consistency::Majority).await?;
         if !self.caller.knows_cluster {
             for chunk in &mut stat.chunks {
                 (chunk.owners, chunk.holders) = (Vec::new(), Vec::new());
@@ -445,7 +413,7 @@ impl GuardedServices {
         let list = |part| self.services.names.list_part(part, &caught_up);
         let listed =
             listing::list(&self.caller, query, list, |listed| &listed.head.name, shows_empty).await?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, listed.1).await?;
         Ok(listed)
     }
 
@@ -483,6 +451,7 @@ impl GuardedServices {
         self.check_write(&name)?;
         let description = Some(Description { content_type: None, attributes });
         let durability = Durability::Quorum;
+        self.confirm_write(&name, durability).await?;
         let marker = WriteRequest { name, pieces: vec![], description, precondition, durability, sums: None };
         self.services.files.write(marker, None, self.by.clone()).await
     }
@@ -504,6 +473,7 @@ impl GuardedServices {
         if !matches!(work, FolderWork::Copy { .. }) {
             self.check_write_below(work.from())?;
         }
+        self.confirm_write(work.from(), Durability::Quorum).await?;
         Box::pin(self.check_shared_folders(&work)).await?;
         let is_admin = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
         let started = self.services.folders.change_folder(work, submitted, self.by.clone(), is_admin);

@@ -17,7 +17,7 @@ impl GuardedServices {
     pub async fn search(&self, query: SearchQuery) -> Result<(Page, Consistency), ReadError> {
         let scopes = Scope::readable(&self.caller, &query.folder);
         let found = self.services.search.find(query, &scopes).await?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, found.1).await?;
         Ok(found)
     }
 
@@ -36,7 +36,7 @@ impl GuardedServices {
     pub async fn sizes(&self, folder: &str, depth: usize, after: String) -> Result<FolderSizes, ReadError> {
         let scopes = Scope::readable(&self.caller, folder);
         let page = self.services.sizes.page(folder, depth, after, &scopes).await?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, Consistency::Majority).await?;
         Ok(page)
     }
 
@@ -48,7 +48,7 @@ impl GuardedServices {
     /// Plans an archive of `folder`, or of the `selection` of files and folders in it. An empty `folder` is the whole store.
     pub async fn archive(&self, folder: &str, selection: Option<&[Name]>) -> Result<Archive, ArchiveError> {
         let mut archive = self.services.archives.plan(folder, &self.archive_parts(folder, selection)).await?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, archive.consistency).await?;
         // A guest has no trash, so deleting a file takes it away.
         archive.needs_present_files = !self.caller.knows_cluster;
         Ok(archive)

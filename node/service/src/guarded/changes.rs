@@ -19,7 +19,7 @@ impl GuardedServices {
         let prefix = query.prefix.clone();
         let mut page = self.services.feed.read(query, self.caller.grants.clone(), timeout).await?;
         self.check_not_revoked().await.map_err(|_| FeedError::Revoked)?;
-        self.confirm_link(None).await?;
+        self.confirm_read(None, page.consistency).await?;
         Box::pin(self.limit_to_own_history(&mut page)).await?;
         Ok(FeedPage { shared_folders: Box::pin(self.shared_folder_names(&prefix)).await?, ..page })
     }

@@ -198,6 +198,7 @@ impl GuardedServices {
             Some(version) => {
                 let mut file = self.services.files.open(name, Some(version.dot)).await?;
                 file.consistency = if is_sure { file.consistency } else { consistency };
+                self.confirm_read(Some(&file.version), file.consistency).await?;
                 Ok((self.file_while_permitted(file), doubt))
             }
             None if is_sure || reader.has_all_of(&moment.point).await? => {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
@@ -115,6 +116,7 @@ impl GuardedServices {
     ) -> Result<VersionId, WriteError> {
         self.check_not_revoked().await?;
         self.check_write(&name)?;
+        self.confirm_write(&name, Durability::Quorum).await?;
         let marked = self.services.object_versions.mark_deleted(
             name.clone(),
             versioning,

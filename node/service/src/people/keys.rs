@@ -50,6 +50,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use self::accounts::Accounts;
 pub use self::authenticator::Authenticator;
 pub use self::crypto::is_same;
@@ -179,6 +181,7 @@ impl KeyLayers {
             rights: rights.clone(),
             links: links.clone(),
             started_at: handles.store.now(),
+            outage: Mutex::default(),
         });
         let issuer = Arc::new(KeyIssuer {
             store: handles.store.clone(),

@@ -21,7 +21,9 @@ use kepler_store::Store;
 use kepler_types::access::{Caller, CallerId, Grant, KeyId, KeyKind, Right};
 use kepler_types::key_records::RestoredSecret;
 use kepler_types::time::Instant;
+use parking_lot::Mutex;
 
+use self::catch_up::Outage;
 use super::key_records::KeyRecords;
 use super::known::{ChosenKey, KnownKeys};
 use super::links::Links;
@@ -43,6 +45,7 @@ pub struct Authenticator {
     pub(super) rights: Arc<RightsReader>,
     pub(super) links: Arc<Links>,
     pub(super) started_at: Instant,
+    pub(super) outage: Mutex<Outage>,
 }
 
 impl Authenticator {

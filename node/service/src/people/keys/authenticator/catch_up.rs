@@ -2,17 +2,22 @@
 //!
 //! A node that was off, suspended or cut off may have missed a revocation. It can serve new files as soon as a majority
 //! answers, which is long before anti-entropy ends. A node cannot always tell that it was away, so it trusts its own catalog
-//! only for [`TRUSTED_FOR`] after it has caught up. A node that reaches no majority goes by what it knows.
+//! only for [`TRUSTED_FOR`] after it has caught up.
+//!
+//! A node that reaches no majority goes by what it knows. The majority can return while such a request waits for it, so
+//! `GuardedServices` checks the requests of that time again.
 
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kepler_catalog::command::Consistency;
 use kepler_records::sharing::SharedFolder;
-use kepler_types::access::{Key, KeyId, User};
+use kepler_types::access::{Caller, Key, KeyId, User};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 use kepler_types::record::name_of;
+use kepler_types::time::Instant;
+use tokio::time::{sleep, timeout};
 
 use super::Authenticator;
 use crate::ReadError;
@@ -24,31 +29,69 @@ const TRUSTED_FOR: Duration = Duration::from_secs(3);
 /// After its start, a node looks for a majority this long before it takes itself to be cut off.
 const CONNECTS_WITHIN: Duration = Duration::from_secs(5);
 
+/// How long a request waits for a majority that the last request did not find.
+const PROBE_WITHIN: Duration = Duration::from_millis(500);
+
+/// No request waits longer for a majority.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Records that are read at a time. Without a majority, each batch can take a timeout.
 const AT_ONCE: usize = 64;
 
+/// The last time that no majority answered.
+#[derive(Default)]
+pub(in crate::people::keys) struct Outage {
+    seen_at: Option<Instant>,
+    is_ongoing: bool,
+}
+
 impl Authenticator {
+    /// Whether a running request may have been accepted without a majority.
+    pub(crate) fn was_cut_off_lately(&self) -> bool {
+        self.outage.lock().seen_at.is_some_and(|at| self.store.now().since(at) < LONGEST_WAIT)
+    }
+
+    /// Catches up on the records behind a caller, after a majority has answered its request.
+    pub(crate) async fn catch_up_after_outage(&self, caller: &Caller) -> Result<(), ReadError> {
+        self.outage.lock().is_ongoing = false;
+        match caller.id.key() {
+            Some(id) => self.presented(id).await.map(drop),
+            None => self.public_keys().await.map(drop),
+        }
+    }
+
     /// Fetches the acknowledged changes that concern these keys. Returns `false` if no majority answers.
     pub(super) async fn catch_up_on(&self, ids: &[KeyId]) -> Result<bool, ReadError> {
-        if ids.is_empty() {
+        if ids.is_empty() || self.names.is_synced_within(TRUSTED_FOR) {
             return Ok(true);
         }
+        let is_cut_off = self.outage.lock().is_ongoing;
+        let has_caught_up = if is_cut_off {
+            timeout(PROBE_WITHIN, self.read_from_majority(ids).boxed()).await.unwrap_or(Ok(false))?
+        } else {
+            self.fetch_changes(ids).boxed().await?
+        };
+        let mut outage = self.outage.lock();
+        outage.is_ongoing = !has_caught_up;
+        if has_caught_up {
+            self.known.forget_people();
+        } else {
+            outage.seen_at = Some(self.store.now());
+        }
+        Ok(has_caught_up)
+    }
+
+    async fn fetch_changes(&self, ids: &[KeyId]) -> Result<bool, ReadError> {
         loop {
-            if self.names.is_synced_within(TRUSTED_FOR) {
-                return Ok(true);
-            }
             // A sync takes one round for all keys. It fails on a node that is not ready, or while several members are down.
             let has_caught_up = matches!(self.names.sync().await, Ok(Consistency::Majority))
-                || self.read_from_majority(ids).boxed().await?;
-            if has_caught_up {
-                self.known.forget_people();
-            }
+                || self.read_from_majority(ids).await?;
             if has_caught_up || self.store.now().since(self.started_at) >= CONNECTS_WITHIN {
                 return Ok(has_caught_up);
             }
-            tokio::time::sleep(RETRY_AFTER).await;
+            sleep(RETRY_AFTER).await;
         }
     }
 
