@@ -30,6 +30,8 @@ mod recent_files;
 mod records;
 mod refusals;
 mod retention;
+mod rights;
+mod rights_sequences;
 mod s3_client;
 mod s3_locks;
 mod s3_parts;

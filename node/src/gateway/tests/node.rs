@@ -63,9 +63,12 @@ impl TestNode {
 
     /// The same with other times for its background tasks.
     pub async fn ready_with_patience(settings: &[(&str, &str)], patience: Patience) -> Self {
-        let node = Self::start(settings, Limits { patience, ..LIMITS }).await;
-        eventually("the node is ready", || node.root.readiness().is_ok()).await;
-        node
+        Self::start(settings, Limits { patience, ..LIMITS }).await.until_ready().await
+    }
+
+    /// A ready node with other limits than the small ones.
+    pub async fn ready_with_limits(limits: Limits) -> Self {
+        Self::start(&[], limits).await.until_ready().await
     }
 
     /// A node that waits to be contacted by a cluster that does not exist.
@@ -87,6 +90,11 @@ impl TestNode {
         let node = Node::start(config, limits, CancellationToken::new()).await.unwrap();
         let (services, handles) = node.into_parts();
         Self { root: GuardedServices::unrestricted(services.clone()), services, handles, data }
+    }
+
+    async fn until_ready(self) -> Self {
+        eventually("the node is ready", || self.root.readiness().is_ok()).await;
+        self
     }
 
     /// The names of all files and folder markers.
