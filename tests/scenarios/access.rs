@@ -283,7 +283,10 @@ async fn a_key_revoked_on_one_side_of_a_split_is_dead_on_both_after_it() -> Resu
     })
     .await?;
     // One on each side; the other side goes on using it.
-    ensure!(revoke(&cluster.nodes[2], &keys[0]).await.is_err(), "the minority reports a finished revocation");
+    let apart = &cluster.nodes[2];
+    let refusal = apart.client().delete(format!("{}/v1/keys/{}", apart.url(), keys[0].id)).send().await?;
+    let refusal: Value = refusal.json().await?;
+    ensure!(refusal["status"] == 503 && refusal["reason"] == "revoked-here-only", "{refusal}");
     revoke(&cluster.nodes[0], &keys[1]).await?;
     ensure!(!opens(2, &keys[0]).await && !opens(0, &keys[1]).await, "who revokes a key still takes it");
     ensure!(opens(0, &keys[0]).await && opens(2, &keys[1]).await, "nobody could have told the other side");

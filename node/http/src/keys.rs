@@ -10,7 +10,7 @@ use kepler_api::{
 };
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
-use kepler_service::GuardedServices;
+use kepler_service::{GuardedServices, WriteError};
 use kepler_types::access::Caller;
 use warp::http::header;
 
@@ -86,7 +86,10 @@ pub(crate) fn check_lifetime(secs: Option<u64>) -> Result<(), Failure> {
 }
 
 pub(crate) async fn revoke(call: Call, params: RevokeKey) -> Result<(), Failure> {
-    Ok(call.services.revoke_key(&params.id).await?)
+    match call.services.revoke_key(&params.id).await {
+        Err(error @ WriteError::Unfinished { .. }) => Err(Failure::from(error).because("revoked-here-only")),
+        revoked => Ok(revoked?),
+    }
 }
 
 pub(crate) async fn preview_reset(call: Call, _: PreviewKeyReset) -> Result<KeyResetPreview, Failure> {

@@ -22,6 +22,11 @@ it('never says that nothing was changed if the outcome is unknown', () => {
 	for (const error of [ofLine, new Unreachable(text, { cause: ofLine }), new ApiError('unknown', 503, text)]) expect(toMember(error)).toContain('could not confirm');
 });
 
+it('says that other machines still accept a key whose revocation is unfinished', () => {
+	const error = new ApiError('unknown', 503, 'run `kepler key revoke`', '', null, { reason: 'revoked-here-only' });
+	expect(toMember(error)).toContain('The others still accept it');
+});
+
 it('tells the owner of machines instead of replicas, unless the outcome is unknown', () => {
 	const text = '1 of the 2 needed replicas answered';
 	expect(inOwnersWords(new ApiError('no-quorum', 503, text))).toContain('Too few machines');

@@ -14,6 +14,7 @@ const FAILED = 'This did not work. Try again, and tell the administrator if it k
 const MESSAGES: Record<string, string> = {
 	'no-quorum': 'Too few of the store’s machines are reachable. Nothing was changed. Try again later, or tell the administrator.',
 	unknown: 'The store could not confirm this change. Check whether it was made before you try again.',
+	'revoked-here-only': 'Too few machines are reachable, so only this one refuses it now. The others still accept it until they reach this one. Keep this machine on.',
 	'chunk-unavailable': 'Part of this file cannot be read right now. A machine may be off. Try again later, or tell the administrator.',
 	'disk-full': 'The store has no space left. Tell the administrator.',
 	'not-ready': UNAVAILABLE,

@@ -36,7 +36,7 @@
 	}
 
 	function signOut(): void {
-		session.signOut().catch(() => toasts.show('You are signed out here, but this device is still listed. Revoke it from another one.', 'bad'));
+		session.signOut().catch(() => toasts.show('You are signed out here, but the store has not confirmed it. If this device stays listed, revoke it from another one.', 'bad'));
 		void goto('/');
 	}
 </script>
