@@ -226,10 +226,10 @@ impl Model {
                     let folder = &self.folder_names[member.folder];
                     // "A moved folder's trash and history stay under its old name."
                     let was_renamed = !covers(folder, name);
-                    // A deleted folder's files are "in each member's trash", which may not include their app keys.
-                    let is_deleted = self.folder(folder) != Some(member.folder);
-                    let is_open = was_renamed || (is_deleted && credential.kind.is_key());
-                    if is_open { by_time.min(Either) } else { by_time }
+                    // "Only devices see the trash of a deleted folder."
+                    let exists = self.folder(folder) == Some(member.folder);
+                    let by_kind = Verdict::of(exists || credential.kind == Kind::Device);
+                    all([by_time, by_kind, if was_renamed { Either } else { Yes }])
                 })),
             _ => Yes,
         };

@@ -69,10 +69,13 @@ impl Model {
             Action::Put(name, _) | Action::MakeFolder(name) => may_create(name),
             Action::Save(name, _) => may(Write, parent(name)),
             Action::Move(from, to) => {
-                // The manual does not say where an owner may move a shared folder.
-                let is_shared = self.folders_in(from).iter().any(|folder| self.ever_shared.contains(folder));
-                let stays_in_charge = is_admin.max(Verdict::of(!is_shared || self.owns(step.actor, to)));
-                all([self.may_remove(step.actor, from), may_create(to), stays_in_charge.max(Either)])
+                // "An owner moves a shared folder only into another folder that she owns."
+                let stays_owner = is_admin.max(Verdict::of(self.owns(step.actor, to)));
+                all([
+                    self.may_remove(step.actor, from),
+                    may_create(to),
+                    stays_owner.max(self.is_private(from)),
+                ])
             }
             Action::Delete(name) => self.may_remove(step.actor, name),
             Action::Restore(name) => self.sees_in_trash(step.actor, name).min(may(Write, name)),
@@ -122,13 +125,20 @@ impl Model {
         if !is_folder(name) || self.may(id, Admin, "") == Yes || self.owns(id, name) {
             return writes;
         }
-        let inside = self.folders_in(name);
-        let has_members = self.memberships.iter().any(|member| inside.contains(&member.folder));
-        if has_members && self.credentials[id].kind == Kind::Device {
-            return No;
-        }
-        let is_plain = inside.iter().all(|folder| !self.ever_shared.contains(folder));
-        writes.min(if is_plain { self.may(id, Write, parent(name)).max(Either) } else { Either })
+        // The manual is silent on keys of an owner or an admin, and on a key's own top folder.
+        let by_sharing = match self.credentials[id].kind {
+            Kind::Device => self.is_private(name),
+            _ => self.is_private(name).max(Either),
+        };
+        all([writes, by_sharing, self.may(id, Write, parent(name)).max(Either)])
+    }
+
+    /// Whether no folder in `target` is shared. One that has lost its members may still count as shared.
+    fn is_private(&self, target: &str) -> Verdict {
+        all(self.names_in(target).iter().filter_map(|name| self.folder(name)).map(|folder| {
+            let has_members = self.memberships.iter().any(|member| member.folder == folder);
+            if has_members { No } else { Verdict::of(!self.ever_shared.contains(&folder)).max(Either) }
+        }))
     }
 
     /// Whether this is a device of the user whose home has the folder.
@@ -257,8 +267,9 @@ impl Model {
                 Kind::Selection => user_may(Share).min(user_may(Read)),
                 kind if kind.is_link() => user_may(Share)
                     .min(all(credential.rights.iter().map(|right| user_may(*right))).max(Either)),
-                // The manual does not say whether these end, or only wait, when their user loses the permission.
+                // The manual does not say whether it ends, or only waits, when its user is demoted.
                 Kind::Public => user_may(Admin).max(Either),
+                // "A change that leaves it no grant revokes it." A folder's deletion may not be such a change.
                 Kind::ListedKey => all(credential.targets.iter().map(|name| {
                     any(credential.rights.iter().map(|right| self.user_may(credential.user, *right, name)))
                         .max(Either)
@@ -348,10 +359,6 @@ impl Model {
 
     fn names_in(&self, target: &str) -> Vec<String> {
         self.tree.keys().filter(|name| covers(target, name)).cloned().collect()
-    }
-
-    fn folders_in(&self, target: &str) -> Vec<FolderId> {
-        self.names_in(target).iter().filter_map(|name| self.folder(name)).collect()
     }
 
     fn present_or_deleted_folder(&self, name: &str) -> FolderId {
