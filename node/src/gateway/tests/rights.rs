@@ -94,7 +94,7 @@ async fn a_link_never_has_admin_or_share() {
 async fn a_link_to_a_missing_name_makes_the_folder_or_is_refused() {
     let gateway = Gateway::owned(&["f/a"]).await;
     let reader = gateway.add_user("anna", grants(&["read", "share"], "f/")).await;
-    for (maker, target) in [(OWNER, "f/b"), (&reader, "f/new/")] {
+    for (maker, target) in [(OWNER, "f/b"), (OWNER, "f/a/"), (&reader, "f/new/")] {
         let new = json!({ "kind": "link", "grants": grants(&["read"], target) });
         assert_eq!(gateway.by(maker, "POST /v1/keys", new.to_string()).await.status, 404, "{target}");
     }

@@ -90,7 +90,9 @@ impl Links {
         let targets = key.targets.get_or_insert_with(BTreeMap::new);
         for name in unbound {
             let file = match self.identify(&name).await? {
-                None if name.is_folder() && may_make(&name) => self.write_marker(&name).await?,
+                None if name.is_folder() && may_make(&name) && !self.has_file_named_like(&name).await? => {
+                    self.write_marker(&name).await?
+                }
                 found => found,
             };
             targets.extend(file.map(|file| (name, file)));
@@ -243,6 +245,12 @@ impl Links {
             _ => {}
         }
         self.write_marker(name).await
+    }
+
+    /// A disk cannot hold a file and a folder of one name, so a sync could not fetch both.
+    async fn has_file_named_like(&self, folder: &Name) -> Result<bool, WriteError> {
+        let file: Name = folder.as_str().trim_end_matches('/').parse()?;
+        Ok(self.rights.identity_at(&file, Consistency::Majority).await?.is_some())
     }
 
     /// Gives a folder a marker, and returns its identity.
