@@ -30,7 +30,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(3);
 const CONNECTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a request waits for a majority that the last request did not find.
-const PROBE_WITHIN: Duration = Duration::from_millis(500);
+const PROBE_WITHIN: Duration = Duration::from_millis(200);
 
 /// No request waits longer for a majority.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
