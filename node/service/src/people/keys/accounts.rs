@@ -195,7 +195,8 @@ impl Accounts {
             return Ok(());
         }
         Err(AdminError::Conflict(format!(
-            "{} is the only admin, and would be locked out: make someone else an admin first, or use the API token",
+            "{} is the only admin who has a password, and would be locked out: make someone else an admin first, \
+             or use the API token",
             me.name
         )))
     }
