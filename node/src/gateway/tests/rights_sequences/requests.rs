@@ -37,8 +37,11 @@ impl Store {
     pub async fn perform(&mut self, step: &Step) -> Result<Result<(), String>, String> {
         let answer = self.answer_to(step).await;
         let said = format!("{} {}", answer.status, text(&answer));
+        // A restore reports the members of an earlier folder of that name as failed. The probes judge who is a member.
+        let is_failure =
+            |line: &str| line.contains(r#""type":"failed""#) && !line.contains("without its members");
         match answer.status {
-            200..300 if !said.contains(r#""type":"failed""#) => {}
+            200..300 if !said.lines().any(is_failure) => {}
             400 | 401 | 403 | 404 | 409 | 503 => return Ok(Err(said)),
             _ => return Err(format!("the step failed: {said}")),
         }

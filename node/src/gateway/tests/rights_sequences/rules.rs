@@ -74,7 +74,7 @@ impl Model {
                 all([
                     self.may_remove(step.actor, from),
                     may_create(to),
-                    stays_owner.max(self.is_private(from)),
+                    stays_owner.max(self.needs_no_owner(step.actor, from)),
                 ])
             }
             Action::Delete(name) => self.may_remove(step.actor, name),
@@ -125,19 +125,21 @@ impl Model {
         if !is_folder(name) || self.may(id, Admin, "") == Yes || self.owns(id, name) {
             return writes;
         }
-        // The manual is silent on keys of an owner or an admin, and on a key's own top folder.
-        let by_sharing = match self.credentials[id].kind {
-            Kind::Device => self.is_private(name),
-            _ => self.is_private(name).max(Either),
-        };
-        all([writes, by_sharing, self.may(id, Write, parent(name)).max(Either)])
+        // The manual does not say whether a key or a link removes its own top folder.
+        all([writes, self.needs_no_owner(id, name), self.may(id, Write, parent(name)).max(Either)])
     }
 
     /// Whether no folder in `target` is shared. One that has lost its members may still count as shared.
-    fn is_private(&self, target: &str) -> Verdict {
+    fn needs_no_owner(&self, id: CredentialId, target: &str) -> Verdict {
+        // The manual does not say whether a key acts as its owner or admin.
+        let is_device = self.credentials[id].kind == Kind::Device;
         all(self.names_in(target).iter().filter_map(|name| self.folder(name)).map(|folder| {
             let has_members = self.memberships.iter().any(|member| member.folder == folder);
-            if has_members { No } else { Verdict::of(!self.ever_shared.contains(&folder)).max(Either) }
+            if has_members && is_device {
+                No
+            } else {
+                Verdict::of(!self.ever_shared.contains(&folder)).max(Either)
+            }
         }))
     }
 
