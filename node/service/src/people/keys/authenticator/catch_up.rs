@@ -64,7 +64,11 @@ impl Authenticator {
 
     /// Fetches the acknowledged changes that concern these keys. Returns `false` if no majority answers.
     pub(super) async fn catch_up_on(&self, ids: &[KeyId]) -> Result<bool, ReadError> {
-        if ids.is_empty() || self.names.is_synced_within(TRUSTED_FOR) {
+        if ids.is_empty() {
+            return Ok(true);
+        }
+        if self.names.is_synced_within(TRUSTED_FOR) {
+            self.outage.lock().is_ongoing = false;
             return Ok(true);
         }
         let is_cut_off = self.outage.lock().is_ongoing;
@@ -112,11 +116,12 @@ impl Authenticator {
 
     /// The names whose change can take a right from a key. A read through a selection confirms its items itself.
     async fn names_behind(&self, id: &KeyId) -> Result<Vec<Name>, ReadError> {
-        let Some(key) = self.key_records.unrevoked_key(id).await? else { return Ok(Vec::new()) };
-        let mut names: Vec<Name> = key.bound().into_keys().collect();
+        let mut names = Vec::from_iter(name_of::<Revocation>(id));
+        let Some(key) = self.key_records.unrevoked_key(id).await? else { return Ok(names) };
         names.extend(name_of::<Key>(id));
-        for key in self.rights.creators(&key).await?.iter().chain([&key]) {
-            names.extend(name_of::<Revocation>(&key.id));
+        names.extend(key.bound().into_keys());
+        for creator in self.rights.creators(&key).await? {
+            names.extend(name_of::<Revocation>(&creator.id));
         }
         if let Some(person) = self.rights.person(&key).await? {
             names.extend(name_of::<User>(&person.user.name.key()));
