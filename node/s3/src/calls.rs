@@ -12,8 +12,8 @@ use crate::error::custom;
 use crate::names::owner;
 use crate::tags::TagSet;
 use crate::{
-    acl, bucket_deletion, buckets, completion, cors, deleting, lifecycle, listing, multipart, names, object,
-    object_lock, policy, reading, tagging, uploads, versioning, writing,
+    acl, bucket_creation, bucket_deletion, buckets, completion, cors, deleting, lifecycle, listing,
+    multipart, names, object, object_lock, policy, reading, tagging, uploads, versioning, writing,
 };
 
 /// The region that is reported where one is asked for.
@@ -81,7 +81,7 @@ calls! {
         list_buckets(ListBucketsInput) -> ListBucketsOutput: buckets::list(asker, input).await?;
         create_bucket(CreateBucketInput) -> CreateBucketOutput: {
             acl::check(asker, Subject::Bucket(&names::folder(&input.bucket)?), None).await?;
-            buckets::create(asker, &input.bucket).await?
+            bucket_creation::create(asker, &input.bucket).await?
         };
         get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput: {
             buckets::demand(asker, &input.bucket).await?;

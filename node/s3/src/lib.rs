@@ -14,7 +14,7 @@
 //! | `object`, `tags` | opening the object or version that a request names; how tags are stored |
 //! | `multipart`, `completion`, `uploads` | multipart uploads |
 //! | `versioning`, `object_lock`, `lifecycle` | what a bucket keeps |
-//! | `buckets`, `bucket_deletion`, `policy`, `acl`, `cors`, `tagging`, `settings` | buckets and their other settings |
+//! | `buckets`, `bucket_creation`, `bucket_deletion`, `policy`, `acl`, `cors`, `tagging`, `settings` | buckets and their other settings |
 //! | `chunked`, `signing` | `aws-chunked` bodies and their signatures |
 //! | `seen` | short-lived caches of which buckets exist |
 //! | `sums`, `conditions`, `metadata`, `names`, `answer`, `error` | checksums, headers and responses |
@@ -27,6 +27,7 @@
 mod access;
 mod acl;
 mod answer;
+mod bucket_creation;
 mod bucket_deletion;
 mod buckets;
 mod calls;
