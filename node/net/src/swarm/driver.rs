@@ -231,10 +231,7 @@ impl Driver {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
-                Ok(()) = self.view.changed() => {
-                    let view = self.view.borrow_and_update().clone();
-                    self.set_view(&view);
-                }
+                Ok(()) = self.view.changed() => self.apply_view(),
                 _ = maintenance.tick() => self.maintain(),
                 () = self.keys.revoked() => {
                     info!("a cluster key was replaced: reconnecting to all peers");
@@ -248,7 +245,13 @@ impl Driver {
                     }
                 } => match next {
                     Either::Left(event) => self.on_event(event),
-                    Either::Right(Some(open)) => self.swarm.behaviour_mut().members.open(open),
+                    Either::Right(Some(open)) => {
+                        // Another thread may have published a view and then sent this, since the view was polled.
+                        if self.view.has_changed().unwrap_or(false) {
+                            self.apply_view();
+                        }
+                        self.swarm.behaviour_mut().members.open(open);
+                    }
                     // The last handle is gone.
                     Either::Right(None) => break,
                 },
@@ -257,7 +260,8 @@ impl Driver {
         self.wind_down().await;
     }
 
-    fn set_view(&mut self, view: &View) {
+    fn apply_view(&mut self) {
+        let view = &self.view.borrow_and_update().clone();
         self.swarm.behaviour_mut().members.set_view(view);
         self.relays.set_view(self.node, view);
         let own = view.member(&self.node).map(|me| transfer_addr(&me.metadata));
