@@ -267,6 +267,15 @@ fn each_end_has_its_reason() {
 }
 
 #[test]
+fn only_an_access_key_can_see_the_cluster() {
+    for (kind, expected) in [(KeyKind::Key, true), (KeyKind::Link, false), (KeyKind::Public, false)] {
+        let credential = Credential::new(key(kind, &[grant(Right::Read, "home/")]), None);
+        let caller = rights(&credential, &World::FULL.facts()).unwrap().caller();
+        assert_eq!(caller.knows_cluster, expected, "{kind:?}");
+    }
+}
+
+#[test]
 fn only_a_lasting_end_counts_as_one_with_the_user() {
     let member = World::FULL.without(Part::Admin);
     let app = key(KeyKind::Key, &[grant(Right::Read, "home/")]);

@@ -251,9 +251,27 @@ impl KnownKeys {
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::access::{KeyKind, RANDOM};
+    use kepler_records::rights::{Credential, Facts, Identities, rights};
+    use kepler_types::access::{Caller, CallerId, Key, KeyKind, RANDOM};
 
     use super::*;
+
+    fn admin_rights(id: &KeyId) -> Arc<Rights> {
+        let now = UnixMillis(0);
+        let key = Key {
+            id: id.clone(),
+            name: String::new(),
+            grants: Caller::root().grants,
+            created_at: now,
+            expires: None,
+            made_by: CallerId::Root,
+            password: None,
+            targets: None,
+            owner: None,
+        };
+        let facts = Facts { now, creators: Vec::new(), person: None, identities: Identities::new() };
+        Arc::new(rights(&Credential::new(key, None), &facts).unwrap())
+    }
 
     #[test]
     fn a_full_cache_drops_only_its_least_recently_used_key() {
@@ -278,9 +296,10 @@ mod tests {
         let (known, id) = (KnownKeys::default(), KeyId::new(KeyKind::Key, [0; RANDOM]));
         let at = |secs: u64| Instant::ZERO + Duration::from_secs(secs);
         assert!(known.rights(&id, at(0)).is_none());
-        known.learn(&id, None, at(0));
+        let accepted = admin_rights(&id);
+        known.learn(&id, Some(accepted.clone()), at(0));
         known.note_use(&id);
-        assert!(known.rights(&id, at(0)).is_some());
+        assert_eq!(known.rights(&id, at(0)).flatten().map(|cached| cached.caller()), Some(accepted.caller()));
         assert!(known.rights(&id, at(1)).is_none(), "it may have changed");
         assert_eq!(known.unwritten(at(5)), std::slice::from_ref(&id));
         assert_eq!(known.unwritten(at(3_600)), []);
