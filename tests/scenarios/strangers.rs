@@ -16,10 +16,8 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
 use kepler_protocol::view::{Metadata, View};
 use kepler_protocol::{api, level};
-use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, random_bytes};
-use kepler_tests::signed::{self, Key};
+use kepler_tests::cluster::{CLUSTER_KEY, Cluster, random_bytes};
 use kepler_tests::waits::eventually;
-use reqwest::{Method, StatusCode};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -256,104 +254,31 @@ async fn strangers_that_say_they_are_alive_own_nothing_and_acknowledge_nothing()
 }
 
 #[tokio::test]
-async fn what_a_member_of_an_earlier_version_would_refuse_waits_until_it_is_upgraded() -> Result<()> {
-    // A cluster that keeps history takes no member of an earlier release.
-    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY), ("HISTORY_DAYS", "0")]).await?;
+async fn a_member_with_an_old_release_is_fenced_and_named_and_the_others_go_on() -> Result<()> {
+    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY)]).await?;
     let seed = SocketAddr::from(([127, 0, 0, 1], cluster.nodes[0].ports[1]));
-    let folder = async |node: &Node, name: &str| -> Result<(StatusCode, String)> {
-        let request =
-            node.client().post(format!("{}/v1/folders", node.url())).header("Kepler-Client", "test");
-        let answer = request.body(format!("{{\"name\":\"{name}/\"}}")).send().await?;
-        Ok((answer.status(), answer.text().await?))
-    };
-    ensure!(folder(&cluster.nodes[0], "before").await?.0 == StatusCode::OK);
-
-    // The third one goes, and comes back with a program from before folders.
     cluster.nodes[2].terminate().await?;
-    let key = from_hex(&std::fs::read_to_string(cluster.nodes[2].data.join("identity.key"))?)?;
+    let key = SigningKey::from_bytes(&from_hex(&std::fs::read_to_string(
+        cluster.nodes[2].data.join("identity.key"),
+    )?)?);
     let id: NodeId = cluster.nodes[2].id.parse()?;
-    let earlier = level::FOLDERS - 1;
-    let older =
-        Stranger::start_as(id, SigningKey::from_bytes(&key), earlier, Ipv4Addr::LOCALHOST, seed).await?;
-    let knows = async |level| {
-        let found: Result<api::Cluster> = cluster.nodes[0].json("/v1/cluster").await;
-        found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level))
-    };
-    eventually("its version is known", async || knows(earlier).await).await?;
-    let (status, problem) = folder(&cluster.nodes[0], "during").await?;
-    ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
-    let url = cluster.nodes[0].file_url("f");
-    let request = cluster.nodes[0].client().put(url).header("Kepler-Attributes", "mode=644").body("f");
-    let answer = request.header("Kepler-Client", "test").send().await?;
-    ensure!(answer.status() == StatusCode::CONFLICT, "attributes would be dropped: {}", answer.status());
-    cluster.nodes[0].put("f", "f").await?;
-    older.end().await;
+    let old = Stranger::start_as(id, key, level::OLDEST_PEER - 1, Ipv4Addr::LOCALHOST, seed).await?;
 
-    cluster.nodes[2].start()?;
-    cluster.settle().await?;
-    let node = &cluster.nodes[0];
-    eventually("it is upgraded", async || {
-        folder(node, "after").await.is_ok_and(|(status, _)| status == StatusCode::OK)
-    })
-    .await?;
-    let listed: Vec<String> = node.list().await?.iter().map(|file| file.name.to_string()).collect();
-    ensure!(listed == ["after/", "before/", "f"], "{listed:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn history_is_refused_until_all_members_are_upgraded_and_begins_with_a_policy() -> Result<()> {
-    // Such a roster is the same as one that an earlier release founded.
-    let mut cluster = Cluster::start_with(3, &[("CLUSTER_KEY", CLUSTER_KEY), ("HISTORY_DAYS", "0")]).await?;
-    let seed = SocketAddr::from(([127, 0, 0, 1], cluster.nodes[0].ports[1]));
-    let send =
-        async |node: &Node, (method, path, body): &(Method, &str, &str)| -> Result<(StatusCode, String)> {
-            let request = node.client().request(method.clone(), format!("{}{path}", node.url()));
-            let answer = request.header("Kepler-Client", "test").body(body.to_string()).send().await?;
-            Ok((answer.status(), answer.text().await?))
-        };
-    let versions_after_overwrite = async |node: &Node| -> Result<Option<u64>> {
-        node.put("f", "again").await?;
-        let health: api::Health = node.json("/v1/health").await?;
-        Ok(health.history.map(|history| history.versions))
-    };
-    let policy = (Method::PUT, "/v1/history?folder=", r#"{"keep_secs": 86400}"#);
-    let snapshot = (Method::POST, "/v1/snapshots", r#"{"folder": ""}"#);
-    let purge = (Method::POST, "/v1/purge", r#"{"name": "f"}"#);
-    cluster.nodes[0].put("b/object", "in a bucket").await?;
-    cluster.nodes[0].put("f", "f").await?;
-
-    cluster.nodes[2].terminate().await?;
-    let key = from_hex(&std::fs::read_to_string(cluster.nodes[2].data.join("identity.key"))?)?;
-    let (id, earlier): (NodeId, _) = (cluster.nodes[2].id.parse()?, level::HISTORY - 1);
-    let older =
-        Stranger::start_as(id, SigningKey::from_bytes(&key), earlier, Ipv4Addr::LOCALHOST, seed).await?;
-    let knows = async |node: &Node, level| {
-        let found: Result<api::Cluster> = node.json("/v1/cluster").await;
-        found.is_ok_and(|cluster| cluster.roster.is_some_and(|roster| roster.level == level))
-    };
-    let node = &cluster.nodes[0];
-    eventually("its version is known", async || knows(node, earlier).await).await?;
-    for request in [&policy, &snapshot, &purge] {
-        let (status, problem) = send(node, request).await?;
-        ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
+    for node in &cluster.nodes[..2] {
+        eventually("health names it", async || {
+            let health: Result<api::Health> = node.json("/v1/health").await;
+            let names_it =
+                |problem: &api::HealthProblem| problem.node == Some(id) && problem.text.contains("too old");
+            health.is_ok_and(|health| health.problems.iter().any(names_it))
+        })
+        .await?;
+        ensure!(!old.swarm.ping(node.id.parse()?, Duration::from_secs(2)).await, "it has a connection");
     }
-    let root = Key { id: "root".to_owned(), secret: "kepler".to_owned() };
-    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
-    let answer = signed::request(node.client(), Method::PUT, &node.url(), "/b", "versioning=", &root);
-    let answer = answer.body(versioning).send().await?;
-    let (status, problem) = (answer.status(), answer.text().await?);
-    ensure!(status == StatusCode::CONFLICT && problem.contains(id.as_str()), "{status} {problem}");
-    ensure!(node.get("f").await? == "f");
-    older.end().await;
+    cluster.nodes[0].put("f", random_bytes(1, SIZE)).await?;
+    old.end().await;
 
     cluster.nodes[2].start()?;
     cluster.settle().await?;
-    let node = &cluster.nodes[0];
-    eventually("it is upgraded", async || knows(node, level::CURRENT).await).await?;
-    ensure!(versions_after_overwrite(node).await?.is_none(), "history began without a policy");
-    let (status, answer) = send(node, &policy).await?;
-    ensure!(status.is_success(), "{status} {answer}");
-    ensure!(versions_after_overwrite(node).await? == Some(1));
+    ensure!(cluster.nodes[2].get("f").await? == random_bytes(1, SIZE));
     Ok(())
 }

@@ -12,12 +12,11 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{Durability, FolderLine};
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::folder::{FolderWork, OverwritePolicy};
-use kepler_records::history::object_version::is_copy;
 use kepler_records::lock;
 use kepler_records::lock::Scope;
 use kepler_service::{
     ContentPiece, Description, Freshness, GuardedServices, ListQuery, LiveName, Page, ReadError, Source,
-    SubmittedLocks, WriteError, WriteRequest,
+    SubmittedLocks, WriteRequest,
 };
 use kepler_types::access::{Caller, Right};
 use kepler_types::attributes::Attributes;
@@ -245,32 +244,6 @@ impl Tree {
         Err(FsError::GeneralFailure)
     }
 
-    /// Whether all that is in the folder `other` is in `ours` too, and each file is the same there.
-    async fn has_all_of(&self, ours: &str, other: &str) -> Result<bool, ReadError> {
-        let prefix = format!("{other}/");
-        let mut after = None;
-        loop {
-            let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
-            let (page, _) = self.services.list(query).await?;
-            for LiveName { head, conflicts } in
-                page.files.iter().filter(|listed| listed.head.name.as_str() != prefix)
-            {
-                let Ok(name) = format!("{ours}{}", &head.name.as_str()[other.len()..]).parse() else {
-                    return Ok(false);
-                };
-                match self.services.head(&name).await {
-                    Ok(same) if *conflicts == 0 && (name.is_folder() || is_copy(&same, head)) => {}
-                    Ok(_) | Err(ReadError::NotFound(_)) => return Ok(false),
-                    Err(error) => return Err(error),
-                }
-            }
-            after = page.next;
-            if after.is_none() {
-                return Ok(true);
-            }
-        }
-    }
-
     /// Refuses a change that a lock forbids. The library checks only when a request begins, and a lock may have been set since.
     pub async fn demand_unlocked(&self, path: &str, scope: Scope) -> FsResult<()> {
         let path = path.trim_end_matches('/');
@@ -303,22 +276,9 @@ impl Tree {
 
     /// Moves a folder, as a job that outlives this request and this node.
     pub async fn move_folder(&self, from: &str, to: &str) -> FsResult<()> {
-        let start = async |existing| {
-            let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
-            FsResult::Ok(self.services.change_folder(work, Some(self.submitted.clone())).await)
-        };
-        let started =
-            match start(if self.clears { OverwritePolicy::Clear } else { OverwritePolicy::Keep }).await? {
-                // An older member could not resume the job, so the target is replaced only if nothing in it would be lost.
-                Err(WriteError::MemberTooOld(_)) if self.clears => {
-                    if !self.has_all_of(from, to).await.map_err(|error| self.trouble.unread(error))? {
-                        self.trouble.note(StatusCode::CONFLICT);
-                        return Err(FsError::Exists);
-                    }
-                    start(OverwritePolicy::Keep).await?
-                }
-                started => started,
-            };
+        let existing = if self.clears { OverwritePolicy::Clear } else { OverwritePolicy::Keep };
+        let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
+        let started = self.services.change_folder(work, Some(self.submitted.clone())).await;
         let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
         while let Some(coded) = lines.next().await {
             match coded.line {

@@ -305,12 +305,6 @@ impl From<WriteError> for Failure {
                     .counts(answered, needed)
                     .with_header(KEPLER_VERSION, &version.to_string())
             }
-            WriteError::HalfMoved { version, .. } => {
-                warn!(%version, %error, "a move left the file under both names");
-                let detail = format!("{error}; check with stat before you retry");
-                Self::unavailable("unknown", detail, RETRY_LATER)
-                    .with_header(KEPLER_VERSION, &version.to_string())
-            }
             WriteError::Unfinished { ref cause, .. } if cause.is_conflict() => {
                 Self::new(StatusCode::CONFLICT, "conflict", error.to_string())
             }

@@ -354,6 +354,8 @@ impl AsRef<str> for Protocol {
 enum OpenError {
     #[error("it is not a member")]
     NotAMember,
+    #[error("its release is too old: upgrade it")]
+    Fenced,
     #[error("{0}")]
     Dial(String),
     #[error("the stream was not opened: {0}")]

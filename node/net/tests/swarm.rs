@@ -317,10 +317,28 @@ async fn a_chunk_the_peer_has_is_not_sent_but_its_references_are() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_an_old_release_gets_no_connection_in_either_direction_until_it_is_upgraded() {
+    let [new, old] = cluster([config("a"), config("b")]);
+    assert!(old.handle.ping(new.id, SOON).await);
+
+    let mut downgraded = old.member(State::Alive);
+    downgraded.metadata.level = kepler_types::level::OLDEST_PEER - 1;
+    new.see(vec![new.member(State::Alive), downgraded]);
+    let refusal = new.handle.push(old.id, chunk(100, 1), &[dot(1)]).await.unwrap_err();
+    assert!(refusal.to_string().contains("too old"), "{refusal}");
+    eventually("the connection is closed", || new.handle.stats().connections == 0).await;
+    assert!(!old.handle.ping(new.id, SOON).await);
+
+    new.see(vec![new.member(State::Alive), old.member(State::Alive)]);
+    assert!(new.handle.ping(old.id, SOON).await && old.handle.ping(new.id, SOON).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reference_is_waited_for_as_long_as_the_link_moves_chunks() {
     let [a, busy, quiet] = cluster([config("a"), config("b"), config("c")]);
     let chunk = chunk(100, 1);
-    let refer = |at| a.handle.refer(at, kepler_types::level::CURRENT, vec![chunk.id()], dot(1));
+    let page = [(chunk.id(), dot(1))];
+    let refer = |at| a.handle.refer_page(at, &page);
     let (blocked, _blocked) = (busy.store.referring.lock().await, quiet.store.referring.lock().await);
     let traffic = async {
         loop {

@@ -88,10 +88,9 @@ pub fn write_error(error: WriteError) -> S3Error {
             answer.set_message(message);
             answer
         }
-        WriteError::Stalled { .. }
-        | WriteError::HalfMoved { .. }
-        | WriteError::Unfinished { .. }
-        | WriteError::TimedOut(_) => unavailable(error),
+        WriteError::Stalled { .. } | WriteError::Unfinished { .. } | WriteError::TimedOut(_) => {
+            unavailable(error)
+        }
         WriteError::PreconditionFailed { .. } => {
             s3_error!(PreconditionFailed, "A precondition of the request failed.")
         }

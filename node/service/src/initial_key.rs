@@ -10,7 +10,6 @@ use futures::FutureExt as _;
 use kepler_base::config::InitialKey;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_catalog::command::Precondition;
-use kepler_records::keys::KeyAlias;
 use kepler_types::access::{Grant, Right};
 use kepler_types::attributes::Attributes;
 use tracing::{info, warn};
@@ -38,13 +37,8 @@ impl Worker for InitialKeyCreator {
     async fn step(&mut self) -> anyhow::Result<Step> {
         let result = self.create_once().boxed().await;
         self.is_done = result.is_ok();
-        // A rolling upgrade waits for this node's probe before it goes on to the old member.
-        let is_upgrading = matches!(result, Err(WriteError::MemberTooOld(_)));
-        if self.is_done || is_upgrading {
-            let was_awaited = self.services.awaits_initial_key.swap(false, Ordering::Relaxed);
-            if was_awaited && is_upgrading {
-                warn!("the key of S3_ACCESS_KEY is created once all members are upgraded");
-            }
+        if self.is_done {
+            self.services.awaits_initial_key.store(false, Ordering::Relaxed);
         }
         step_after(result)
     }
@@ -69,7 +63,6 @@ impl InitialKeyCreator {
         if let Some(existing) = self.services.keys.authenticator.chosen_key(access_key).await? {
             return self.report_difference(&existing).await;
         }
-        self.services.names.requires(KeyAlias::LEVEL).await?;
         let root = GuardedServices::unrestricted(self.services.clone());
         for bucket in buckets {
             match root.make_folder(bucket.clone(), Attributes::default(), Precondition::Absent).await {

@@ -134,7 +134,7 @@ impl Storage {
             discards: discards.clone(),
         };
         let buckets = LocalBuckets::new(names.clone(), members.clone(), &leases);
-        let writer = Arc::new(Writer::new(backend, names.clone(), space, buckets, chunk_size));
+        let writer = Arc::new(Writer::new(backend, space, buckets, chunk_size));
         let records = Records::new(store.clone(), names.clone(), reader.clone(), writer.clone());
         let past =
             Arc::new(Past::new(store.clone(), names.clone(), writer.clone(), members.clone(), gc_grace));

@@ -10,7 +10,6 @@ use kepler_members::replica::Input;
 use kepler_net::swarm::PingKind;
 use kepler_replication::Handles;
 use kepler_types::fitness::{Fitness, Patience, Responsiveness, Speed};
-use kepler_types::level::FITNESS;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::View;
 use tokio::task::JoinSet;
@@ -63,15 +62,9 @@ impl FitnessCheck {
         *swarm.links().own_speed() = self.monitor.speed();
     }
 
-    fn send_pings(&mut self, view: &View) {
+    fn send_pings(&mut self) {
         while let Some(Ping { to, is_padded }) = self.monitor.poll_ping() {
-            let kind = if view.member(&to).is_none_or(|member| member.metadata.level < FITNESS) {
-                PingKind::Plain
-            } else if is_padded {
-                PingKind::Padded
-            } else {
-                PingKind::Speed
-            };
+            let kind = if is_padded { PingKind::Padded } else { PingKind::Speed };
             let swarm = self.handles.swarm.clone();
             self.pings.spawn(async move { (to, swarm.ping_as(to, kind, PING_WITHIN).await) });
         }
@@ -140,7 +133,7 @@ impl Worker for FitnessCheck {
     async fn step(&mut self) -> anyhow::Result<Step> {
         let view = self.handles.view.borrow_and_update().clone();
         self.tick(&view);
-        self.send_pings(&view);
+        self.send_pings();
         self.mark_unreached();
         self.mark_slower();
         self.announce().await?;

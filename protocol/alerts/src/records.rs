@@ -66,7 +66,7 @@ pub struct Notice {
     /// By the clock of `by`.
     #[n(8)]
     pub(crate) at: UnixMillis,
-    /// Set if the notice is about joins. An earlier release takes it for the end of a problem, and says nothing.
+    /// Set if the notice is about joins.
     #[n(9)]
     pub(crate) roster: Option<RosterMembers>,
 }
@@ -104,8 +104,7 @@ impl Notice {
         }
     }
 
-    /// The notice that the receiver knows of a mass deletion. An earlier release takes it for the end of a problem that
-    /// kept returning, so it says nothing and keeps the notice for a day.
+    /// The notice that the receiver knows of a mass deletion.
     pub(crate) fn of_deletion(deletion: &MassDeletion, by: NodeId, at: UnixMillis) -> Self {
         Self {
             id: 0,
@@ -207,7 +206,7 @@ impl Severity {
     }
 }
 
-/// The last message of a member below [`level::PROBLEMS`](kepler_types::level::PROBLEMS), which announces only the status.
+/// The last message, as 0.2.0 stored it. That release announced only the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct AnnouncedStatus {

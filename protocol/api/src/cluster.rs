@@ -453,7 +453,7 @@ pub struct NodeHealth {
     #[n(58)]
     #[serde(skip)]
     pub awaited: Option<Awaited>,
-    /// Its background tasks. Sent between nodes only, from [`level::PROBLEMS`](kepler_types::level::PROBLEMS) on.
+    /// Its background tasks. Sent between nodes only.
     #[n(90)]
     #[cbor(default, skip_if = "Vec::is_empty")]
     #[serde(skip)]
@@ -579,9 +579,8 @@ pub struct Waiting {
     pub until_secs: Option<u64>,
 }
 
-// Members before 0.5.0 and the CLI recognize a pending command by these words, so they must not change.
+// `kepler cluster leave` recognizes its obstacle by these words, so they must not change.
 const LEAVE: &str = "its leave: ";
-const REMOVAL: &str = "the removal of ";
 
 impl Waiting {
     /// The node's leave cannot go on.
@@ -591,18 +590,12 @@ impl Waiting {
 
     /// The node has accepted the removal of `member`, which is not done yet.
     pub fn removal(member: NodeId, cause: &str) -> Self {
-        Self::truncated(format!("{REMOVAL}{member}: {cause}"))
+        Self::truncated(format!("the removal of {member}: {cause}"))
     }
 
     /// The cause, if this is a [leave](Waiting::leave).
     pub fn as_leave(&self) -> Option<&str> {
         self.what.strip_prefix(LEAVE)
-    }
-
-    /// The member and the cause, if this is a [removal](Waiting::removal).
-    pub fn as_removal(&self) -> Option<(NodeId, &str)> {
-        let (member, cause) = self.what.strip_prefix(REMOVAL)?.split_once(": ")?;
-        Some((member.parse().ok()?, cause))
     }
 
     fn truncated(mut what: String) -> Self {

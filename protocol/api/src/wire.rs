@@ -54,20 +54,19 @@ pub enum Question {
     /// What it measured and what happened in the last so many milliseconds.
     #[n(6)]
     Recent(#[n(0)] u64),
-    /// What its wall clock shows; from [`level::HISTORY`](kepler_types::level::HISTORY) on.
+    /// What its wall clock shows.
     #[n(7)]
     Clock,
-    /// Whether its copy of a chunk belongs to a version that survives, or that ended after this time; from
-    /// [`level::HISTORY`](kepler_types::level::HISTORY) on.
+    /// Whether its copy of a chunk belongs to a version that survives, or that ended after this time.
     #[n(8)]
     CurrentAfter(#[n(0)] ChunkId, #[n(1)] UnixMillis),
-    /// The dots that its catalog has seen; from [`level::HISTORY`](kepler_types::level::HISTORY) on.
+    /// The dots that its catalog has seen.
     #[n(9)]
     Seen,
-    /// How many bytes it stores in each form; from [`level::CODING`](kepler_types::level::CODING) on.
+    /// How many bytes it stores in each form.
     #[n(20)]
     Forms,
-    /// To catch up and drop its cached settings of buckets; from [`level::BUCKET_LEASES`](kepler_types::level::BUCKET_LEASES) on.
+    /// To catch up and drop its cached settings of buckets.
     #[n(21)]
     RevokeBuckets,
     /// A page of its change feed, for a client that has brought its cursor to another member. Only members that know this

@@ -44,7 +44,7 @@ pub struct Damage {
     /// Whether there is damage beyond the `corrupt` packs, such as a lost index file. Only a clean check ends that.
     #[n(3)]
     pub is_broken: bool,
-    // Earlier releases use the index 4.
+    // Stored records of earlier releases use the index 4.
     /// The first snapshot or index file that cannot be read, with the way to repair it.
     #[n(5)]
     pub bad_file: Option<String>,

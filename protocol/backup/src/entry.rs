@@ -103,12 +103,6 @@ impl Entry {
     }
 }
 
-/// Repeats the details where earlier releases look for them. Their restore passes over a node without details.
-pub(crate) fn for_earlier_releases(node: Node) -> Node {
-    let unsupported = node.extended_attributes.iter().find(|it| it.name == UNSUPPORTED_ATTRIBUTE);
-    Node { kepler: unsupported.map(|it| it.value.clone()), ..node }
-}
-
 pub(crate) fn file(mode: u32, mtime: String, size: u64, content: Vec<Id>) -> Node {
     Node { kind: "file".to_owned(), mode, mtime, size, content: Some(content), ..Node::default() }
 }

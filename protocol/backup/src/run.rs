@@ -67,8 +67,6 @@ pub struct Plan<'a> {
     pub is_retry: bool,
     /// Whether an earlier run has written a snapshot.
     pub expects_snapshots: bool,
-    /// Whether a member of an earlier release may have to restore the snapshot.
-    pub has_old_readers: bool,
     /// The percentage of the repository that runs read back in 30 days.
     pub sample_percent: u8,
 }
@@ -122,8 +120,7 @@ pub async fn run(
         if plan.is_retry {
             writer.start_small();
         }
-        let mut trees = Trees::new(repository.client.limits.tree_bytes);
-        trees.has_old_readers = plan.has_old_readers;
+        let trees = Trees::new(repository.client.limits.tree_bytes);
         let mut run =
             Run { lock, index, writer, trees, steps: VecDeque::new(), problem: None, done: 0, report };
         run.adopt_unindexed(damage).await?;

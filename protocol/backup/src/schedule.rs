@@ -162,7 +162,7 @@ pub struct State {
     #[n(14)]
     #[cbor(default, skip_if = "is_default")]
     pub replaced_packs: u64,
-    /// What replaces the settings of the [`Backup`]; from [`BACKUP_CHANGES`](kepler_types::level::BACKUP_CHANGES) on.
+    /// What replaces the settings of the [`Backup`].
     #[n(15)]
     pub settings: Option<ChangedSettings>,
     /// Set by a reset of the keys, since a run would store the new ones under a password that a thief may have.

@@ -19,8 +19,6 @@ pub struct Task<'a> {
     pub time: UnixMillis,
     /// Whether the cluster has [restored](crate::schedule::RestoredRepository) this repository.
     pub is_restored: bool,
-    /// See [`Plan::has_old_readers`].
-    pub has_old_readers: bool,
 }
 
 impl Task<'_> {
@@ -37,7 +35,6 @@ impl Task<'_> {
             time: self.time,
             excludes: &options.excludes,
             may_take_over: options.take_over || self.is_restored || last.is_some(),
-            has_old_readers: self.has_old_readers,
             sample_percent: options.monthly_sample_percent(),
             expects_snapshots: last.is_some(),
             is_retry: self.state.failure(BackupTask::Run).is_some(),

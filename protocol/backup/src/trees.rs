@@ -9,7 +9,7 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
 use self::nodes::SortedNodes;
-use crate::entry::{Details, Role, file, for_earlier_releases, into_folder};
+use crate::entry::{Details, Role, file, into_folder};
 use crate::format::Id;
 use crate::format::body::BlobBody;
 use crate::format::pack::Kind;
@@ -50,8 +50,6 @@ impl Open {
 #[derive(Default)]
 pub struct Trees {
     max_bytes: usize,
-    /// Whether a member of an earlier release may have to restore them.
-    pub has_old_readers: bool,
     files: Open,
     /// The open folders below `/files`.
     below: Vec<Open>,
@@ -87,7 +85,6 @@ impl Trees {
             }
             self.below.push(Open { name: (*folder).to_owned(), ..Open::default() });
         }
-        let node = if self.has_old_readers { for_earlier_releases(node) } else { node };
         if name.is_folder() {
             self.innermost().marker = Some(node)
         } else {
@@ -119,7 +116,6 @@ impl Trees {
         let details =
             Details { origin: Some((name.clone(), role)), ..Details::of(&node).unwrap_or_default() };
         let node = details.attach(node);
-        let node = if self.has_old_readers { for_earlier_releases(node) } else { node };
         batch.insert(&format!("{number:05}-{end}"), node);
         *names += &format!("{number:05}\t{role:?}\t{name}\n");
         if batch.bytes > self.max_bytes / 8 {
@@ -172,25 +168,4 @@ pub fn listed_origin(names: &str, node: &str) -> Option<(Name, Role)> {
     let (role, name) = line.split_once('\t')?;
     let role = [Role::Head, Role::Conflict, Role::Locked].into_iter().find(|it| format!("{it:?}") == role)?;
     Some((name.parse().ok()?, role))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn links_have_the_field_of_earlier_releases_only_during_an_upgrade() {
-        for (has_old_readers, expected) in [(true, 2), (false, 0)] {
-            let mut trees = Trees { has_old_readers, ..Trees::new(usize::MAX) };
-            let link =
-                Details::default().attach(Node { linktarget: Some("to".to_owned()), ..Node::default() });
-            for role in [Role::Head, Role::Conflict] {
-                trees.add(&"link".parse().unwrap(), role, link.clone());
-            }
-            trees.finish(Vec::new(), UnixMillis(0));
-            let texts =
-                trees.blobs.into_iter().map(|(.., json)| String::from_utf8(json.into_plain()).unwrap());
-            assert_eq!(texts.filter(|json| json.contains(r#""kepler":"#)).count(), expected);
-        }
-    }
 }

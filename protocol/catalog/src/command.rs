@@ -101,8 +101,6 @@ pub struct Electorate {
     pub ends: Ends,
     /// Whether the cluster was founded with history, which its first write then turns on.
     pub has_default_history: bool,
-    /// Whether new versions are [dated](kepler_types::version::DATED): no member is known to run a release that ignores that.
-    pub dates_versions: bool,
 }
 
 /// Whether a node is sure to learn when one of its versions is superseded. Peers keep the stub until all roster members

@@ -1,4 +1,4 @@
-//! A home replica's state for conditional writes: reservations in memory, votes and tickets on disk.
+//! A home replica's state for conditional writes: reservations in memory, votes on disk.
 //!
 //! A replica votes only under a standing reservation, so one that is lost in a restart is as safe as one that has expired.
 //! But its holder may have published already, and a rival's version would then become a conflict. So a restarted replica
@@ -29,11 +29,6 @@ const VOTES_GATHERED: Duration = Duration::from_secs(1);
 /// The most reservations, and the most votes, that are kept.
 const MAX_RECORDS: usize = 100_000;
 
-/// How many tickets one durable record reserves.
-const TICKET_BLOCK: u64 = 1_024;
-
-const TICKETS_KEY: &[u8] = b"tickets";
-
 #[derive(Clone, Copy, Debug)]
 struct Reservation {
     attempt: Dot,
@@ -53,10 +48,6 @@ struct LostReservations {
 /// The reservations that this node has given, and its votes.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
-    /// The last ticket that a move has got.
-    tickets: u64,
-    /// The last ticket that this process has reserved on disk. The next process continues after it.
-    reserved_tickets: u64,
     reservations: BTreeMap<Name, Reservation>,
     expiries: BTreeSet<(Instant, Name)>,
     lost: Option<LostReservations>,
@@ -66,8 +57,7 @@ pub(crate) struct Fence {
 
 impl Fence {
     pub fn open(storage: &mut dyn Storage, now: Instant) -> Result<Self> {
-        let tickets = storage.record(Table::Catalog, TICKETS_KEY)?;
-        let mut fence = Self { tickets: tickets.as_deref().map_or(Ok(0), from_record)?, ..Self::default() };
+        let mut fence = Self::default();
         for (key, _) in storage.records(Table::Reservation)? {
             storage.put_record(Table::Reservation, &key, None)?;
         }
@@ -118,21 +108,6 @@ impl Fence {
     /// The attempts that hold reservations.
     pub fn attempts(&self) -> impl Iterator<Item = Dot> {
         self.reservations.values().map(|reservation| reservation.attempt)
-    }
-
-    /// Counts a reservation for a move.
-    pub fn count_ticket(&mut self, storage: &mut dyn Storage) -> Result<()> {
-        self.tickets += 1;
-        if self.tickets <= self.reserved_tickets {
-            return Ok(());
-        }
-        self.reserved_tickets = self.tickets + TICKET_BLOCK;
-        storage.put_record(Table::Catalog, TICKETS_KEY, Some(&to_record(self.reserved_tickets)))
-    }
-
-    /// The ticket of the last reservation for a move. Tickets only rise.
-    pub const fn tickets(&self) -> u64 {
-        self.tickets
     }
 
     /// Remembers that this attempt was voted for.
@@ -197,25 +172,5 @@ impl Fence {
     pub fn standing(&self, name: &Name, roster: u64, now: Instant) -> Option<Dot> {
         let reservation = self.reservations.get(name)?;
         (reservation.expires > now && reservation.roster == roster).then_some(reservation.attempt)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::roster::tests::world::Disk;
-
-    #[test]
-    fn tickets_rise_across_blocks_and_restarts() {
-        let mut disk = Disk::default();
-        let mut last = 0;
-        for count in [1, TICKET_BLOCK + 1, TICKET_BLOCK + 2, 1] {
-            let mut fence = Fence::open(&mut disk, Instant::ZERO).unwrap();
-            for _ in 0..count {
-                fence.count_ticket(&mut disk).unwrap();
-                assert!(fence.tickets() > last);
-                last = fence.tickets();
-            }
-        }
     }
 }

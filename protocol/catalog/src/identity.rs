@@ -7,7 +7,7 @@
 //! present one was not made for that content, and the links of the earlier one have ended.
 //!
 //! A first version normally leaves the field out. If a move from another folder wrote it, it names itself. That is the same
-//! identity to every release, and tells a restore of the move after the other folder's history is gone.
+//! identity, and tells a restore of the move after the other folder's history is gone.
 
 use kepler_types::key_records::FileTracking;
 use kepler_types::name::Name;
@@ -17,13 +17,13 @@ use kepler_types::version::{Dot, Version, head};
 
 use crate::storage::{Result, Storage, Survivor, keeps_history};
 
-/// Whether versions carry their file's identity. All members then understand [`FILE_IDENTITY`](kepler_types::level::FILE_IDENTITY).
+/// Whether versions carry their file's identity.
 pub fn tracks_files(storage: &dyn Storage) -> Result<bool> {
     let name = record::name_of::<FileTracking>(&Singleton).expect("its prefix is a name");
     Ok(keeps_history(storage)? || !storage.survivors(&name)?.is_empty())
 }
 
-/// Whether a move from another folder began a file with this version. Earlier releases did not record that.
+/// Whether a move from another folder began a file with this version. Stored versions may lack that record.
 pub fn is_moved_in(version: &Version) -> bool {
     version.first.as_deref() == Some(&version.dot)
 }

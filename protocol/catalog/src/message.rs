@@ -63,13 +63,13 @@ pub enum Request {
     /// Which of these versions survive, and which are superseded?
     #[n(11)]
     Testify(#[n(0)] Check),
-    /// Send your own writes, and those of silent members. Since [`FOLDERS`](kepler_types::level::FOLDERS).
+    /// Send your own writes, and those of silent members.
     #[n(12)]
     Sync(#[n(0)] Sync),
-    /// Which of my past versions have ended? Since [`HISTORY`](kepler_types::level::HISTORY).
+    /// Which of my past versions have ended?
     #[n(13)]
     CheckPast(#[n(0)] CheckPast),
-    /// Do you hold the same past versions in this range? Since [`HISTORY`](kepler_types::level::HISTORY).
+    /// Do you hold the same past versions in this range?
     #[n(14)]
     Review(#[n(0)] Review),
 }
@@ -241,7 +241,7 @@ pub enum Response {
     Testified(#[n(0)] Testimony),
     #[n(18)]
     Synced(#[n(0)] SyncResponse),
-    /// Both names of a move are reserved for the attempt. Carries this replica's count of such reservations.
+    /// As [`Response::Reserved`]. 0.6.0 answers a move with it.
     #[n(19)]
     Ticket(#[n(0)] u64),
     #[n(20)]
@@ -264,7 +264,7 @@ pub struct Survivors {
     /// The dots that the requester listed and that are superseded here.
     #[n(2)]
     pub superseded: Vec<Dot>,
-    /// The files that were moved away, under their new names. Releases before 0.6.0 neither send nor read them.
+    /// The files that were moved away, under their new names.
     #[n(3)]
     pub targets: Option<Vec<Version>>,
 }

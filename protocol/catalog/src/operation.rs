@@ -272,8 +272,6 @@ pub(crate) type Verdicts = BTreeMap<NodeId, Verdict>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReservePhase {
     pub verdicts: Verdicts,
-    /// In a move: see [`Moved`].
-    pub tickets: BTreeMap<NodeId, u64>,
     /// How often the attempt backed off.
     pub attempts: u32,
     /// The end of the current backoff.

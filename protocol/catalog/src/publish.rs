@@ -156,9 +156,7 @@ impl Catalog {
         }
         let depth =
             if Bug::WallClockStamp.is_planted() { created_at.0.max(1) } else { greatest.saturating_add(1) };
-        // The flag is inherited, so that counts also rise for a member that does not know it.
-        let is_dated = step.electorate.dates_versions || superseded.iter().any(|s| s.version.is_dated());
-        let mut count = if is_dated { depth | DATED } else { depth };
+        let mut count = if Bug::UndatedVersions.is_planted() { depth } else { depth | DATED };
         if op.is_deferred {
             count |= DEFERRED;
         }
@@ -191,7 +189,7 @@ impl Catalog {
         op: &Operation,
         to: &Version,
     ) -> Result<Option<Box<Version>>> {
-        let Some(Moved { name, dot, tickets }) = op.moved.clone() else { return Ok(None) };
+        let Some(Moved { name, dot, .. }) = op.moved.clone() else { return Ok(None) };
         let count = step
             .storage
             .survivor(&dot)?
@@ -204,7 +202,7 @@ impl Catalog {
             count,
             content: None,
             created_at: to.created_at,
-            moved: Some(Moved { name: to.name.clone(), dot: to.dot, tickets }.into()),
+            moved: Some(Moved::new(to.name.clone(), to.dot).into()),
             by: to.by.clone(),
             history: to.history.as_ref().map(|_| Note::Kept.into()),
             first: None,

@@ -7,14 +7,10 @@
 //! A delete affects only the name that it was given. If it races with a move, both can succeed, and the file then exists under
 //! its new name. Undoing the move instead would lose the file that the move replaced.
 //!
-//! A node can learn the tombstone before the version that it points to, if the sender does not hold that version or
-//! predates 0.6.0. The version is then *awaited*, and a snapshot includes it ([`seen_for_snapshot`]).
-
-use std::collections::BTreeMap;
+//! A node can learn the tombstone before the version that it points to, if the sender does not hold that version.
+//! The version is then *awaited*, and a snapshot includes it ([`seen_for_snapshot`]).
 
 use kepler_types::durability::Durability;
-use kepler_types::level;
-use kepler_types::level::Level;
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Moved, Version, head};
@@ -64,18 +60,9 @@ impl Relocation {
             Durability::Fast => Durability::Quorum,
             other => other,
         };
-        let moved =
-            (!same).then(|| Moved { name: version.name.clone(), dot: version.dot, tickets: BTreeMap::new() });
+        let moved = (!same).then(|| Moved::new(version.name.clone(), version.dot));
         Ok(Self { version, durability, moved })
     }
-}
-
-/// Whether a move is done as a copy followed by a delete, because a member predates atomic moves.
-///
-/// `announced` has the level of each member, or `None` while it is unknown, as when the member is being replaced. That is no
-/// reason to give up atomicity.
-pub fn needs_two_steps(announced: impl IntoIterator<Item = Option<Level>>) -> bool {
-    announced.into_iter().flatten().any(|level| level < level::FOLDERS)
 }
 
 /// Whether a folder job should still copy a file, given the survivors of the new name. It does not if a live version is
@@ -202,7 +189,7 @@ mod tests {
     fn exactly_what_was_moved_ends_and_nothing_where_the_name_stays() {
         let moved = decided(&[a()], Durability::Quorum).unwrap();
         assert_eq!(moved.version, a());
-        assert_eq!(moved.moved, Some(Moved { name: a().name, dot: a().dot, tickets: BTreeMap::new() }));
+        assert_eq!(moved.moved, Some(Moved::new(a().name, a().dot)));
         let same = Relocation::new(&[a()], true, Durability::Quorum).unwrap();
         assert_eq!(same.moved, None);
     }
@@ -216,13 +203,6 @@ mod tests {
         assert_eq!(decided(&[], Durability::Quorum), Err(Refusal::NotFound));
         // A delete that did not see the file is no conflict: only the file moves.
         assert_eq!(decided(&[a(), tombstone], Durability::Quorum).unwrap().version, a());
-    }
-
-    #[test]
-    fn a_move_takes_two_steps_only_beside_a_member_that_is_known_to_be_old() {
-        let (old, new) = (Some(level::FOLDERS - 1), Some(level::FOLDERS));
-        assert!(needs_two_steps([new, old]) && needs_two_steps([None, old]));
-        assert!(!needs_two_steps([new, new]) && !needs_two_steps([new, None]));
     }
 
     #[test]

@@ -94,9 +94,6 @@ impl Catalog {
         if let Response::Gone(found) = &response {
             names.try_for_each(|name| self.merge_survivors(step, name, found))?;
         }
-        if let Response::Ticket(ticket) = response {
-            reserving.tickets.insert(node, ticket);
-        }
         if let Some(verdict) = verdict_of(&response) {
             reserving.verdicts.insert(node, verdict);
         }
@@ -121,13 +118,9 @@ impl Catalog {
             && let Some(attempt) = self.attempt(step, op)?
         {
             reserving.verdicts.insert(me, self.reserve(step, &attempt)?);
-            reserving.tickets.insert(me, self.fence.tickets());
         }
         let mut granted = reserving.tally(&[Verdict::Reserved, Verdict::Voted]);
         if self.has_majority(op, &granted) {
-            if let Some(moved) = &mut op.moved {
-                moved.tickets = reserving.tickets;
-            }
             return self.publish(step, op, reserving.verdicts);
         }
         let gone = reserving.tally(&[Verdict::Gone]);
@@ -211,7 +204,6 @@ impl Catalog {
         }
         self.learn_all(step.storage, &attempt.offers)?;
         Ok(match self.reserve(step, attempt)? {
-            Verdict::Reserved if attempt.moved.is_some() => Response::Ticket(self.fence.tickets()),
             Verdict::Reserved => Response::Reserved,
             Verdict::Voted => Response::Voted,
             Verdict::Held => Response::Held,
@@ -253,9 +245,6 @@ impl Catalog {
         let expires = step.now + self.patience.timeout(RESERVATION);
         if !self.fence.reserve(&names, (*attempt, *roster), expires) {
             return Ok(Verdict::Held);
-        }
-        if reserve.moved.is_some() {
-            self.fence.count_ticket(step.storage)?;
         }
         Ok(Verdict::Reserved)
     }

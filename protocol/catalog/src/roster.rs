@@ -256,7 +256,7 @@ impl Roster {
     }
 
     /// Whether members keep the copies that they no longer own, until an operator has chosen a redundancy for them. Only
-    /// release 0.3.0 spreads the data before that.
+    /// a roster that 0.3.0 stored has spread the data before that.
     pub fn keeps_surplus(&self) -> bool {
         self.arrangement.is_for_one_machine && self.sole_holder().is_none()
     }
@@ -406,7 +406,7 @@ pub enum Reason {
     /// A majority was permanently lost, and an operator made the survivors the roster.
     #[n(5)]
     Lost,
-    /// An operator changed the redundancy; from [`level::CODING`](kepler_types::level::CODING) on.
+    /// An operator changed the redundancy.
     #[n(6)]
     Recoded,
 }

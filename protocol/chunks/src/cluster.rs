@@ -3,7 +3,6 @@
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::{Patience, Responsiveness};
-use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
@@ -52,7 +51,7 @@ impl Cluster<'_> {
 
     /// Whether a holder that misses a write's reference [adds it by itself](kepler_catalog::deferred) if the version is flagged.
     pub(crate) fn defers_references(&self) -> bool {
-        self.roster.is_some_and(|roster| may_defer(roster) && roster.level(self.view) >= DEFERRED_REFERENCES)
+        self.roster.is_some_and(may_defer)
     }
 
     /// What a client's request can expect of a node. This node always takes part.

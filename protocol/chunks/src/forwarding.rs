@@ -11,8 +11,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_types::fitness::Responsiveness;
-use kepler_types::level;
-use kepler_types::level::Level;
 use kepler_types::link::{Direction, Link};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -47,8 +45,6 @@ pub struct Target {
     /// Whether it runs on the writer's machine, so that its copy crosses no link.
     pub is_on_same_machine: bool,
     pub responsiveness: Responsiveness,
-    /// The level that it announces.
-    pub level: Level,
 }
 
 /// How the copies of one chunk travel. Targets that are not named here get theirs directly.
@@ -81,7 +77,6 @@ impl ForwardingState {
         let chains = targets.iter().filter_map(|source| {
             let follows = |target: &&&Target| {
                 target.node != source.node
-                    && target.level >= level::FORWARDING
                     && !is_much_slower(&source.link, &target.link)
                     && self.suspended.get(&(source.node, target.node)).is_none_or(|until| *until <= now)
             };
@@ -193,7 +188,6 @@ mod tests {
             is_relayed: false,
             is_on_same_machine: false,
             responsiveness: Responsiveness::Prompt,
-            level: level::FORWARDING,
         }
     }
 
@@ -252,10 +246,8 @@ mod tests {
     }
 
     #[test]
-    fn the_source_is_the_older_the_directly_connected_or_the_much_faster_member() {
+    fn the_source_is_the_directly_connected_or_the_much_faster_member() {
         let [b, c] = homes();
-        let old = |target| Target { level: level::FOLDERS, ..target };
-        assert_eq!((source(&[b, old(c)]), source(&[old(b), old(c)])), (Some(id("c")), None));
         assert_eq!(source(&[Target { is_relayed: true, ..b }, c]), Some(id("c")));
         assert_eq!(
             source(&[target("b", 40, Some(100_000)), target("c", 40, Some(2_000_000))]),

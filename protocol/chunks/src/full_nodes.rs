@@ -81,7 +81,7 @@ impl FullNodes {
         }
     }
 
-    /// The node has reported its free bytes. An earlier release reports none.
+    /// The node has reported its free bytes, or that it does not know them.
     pub fn handle_room(&mut self, node: NodeId, room: Option<u64>) {
         match room {
             Some(room) => self.rooms.insert(node, room),

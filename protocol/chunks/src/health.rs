@@ -397,6 +397,11 @@ fn way_to_majority(facts: &Facts<'_>, members: usize, silent: &BTreeSet<NodeId>)
     let (heard, gone): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
         silent.iter().partition(|node| fitness::is_heard(facts, **node));
     if members - gone.len() > members / 2 {
+        let fenced: BTreeSet<NodeId> =
+            heard.iter().copied().filter(|node| fitness::is_fenced(facts, *node)).collect();
+        if !fenced.is_empty() {
+            return format!("Upgrade KeplerFS on {}", listed(&fenced));
+        }
         let bad_disks: BTreeSet<NodeId> =
             heard.iter().copied().filter(|node| fitness::has_bad_disk(facts, *node)).collect();
         if !bad_disks.is_empty() {

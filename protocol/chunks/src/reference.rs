@@ -193,7 +193,6 @@ pub fn must_sync_to_collect(roster: &Roster, view: &View) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::level::DEFERRED_REFERENCES;
     use kepler_types::view::State::{Alive, Dead, Suspect};
 
     use super::*;
@@ -204,7 +203,6 @@ mod tests {
 
     fn members() -> Members {
         Members::new(&[Alive, Alive, Alive, Alive, Suspect, Dead], Some(Redundancy::Coded(SCHEME)))
-            .at_level(DEFERRED_REFERENCES)
     }
 
     /// How many holders count if the nodes have referred the pieces with these indexes.
@@ -273,7 +271,7 @@ mod tests {
     fn a_reference_that_misses_a_shard_is_deferred_also_during_a_conversion() {
         for scheme in Scheme::ALL {
             for present in [Redundancy::Coded(scheme), Redundancy::Copies] {
-                let members = Members::new(&[Alive; 11], Some(present)).at_level(DEFERRED_REFERENCES);
+                let members = Members::new(&[Alive; 11], Some(present));
                 for count in scheme.data()..=scheme.width() {
                     let placed = with_shards(&members, Attempt::Remains(scheme), count).unwrap();
                     assert_eq!(placed.is_deferred, count < scheme.width(), "{count} of {scheme:?}");
@@ -281,14 +279,6 @@ mod tests {
                 }
             }
         }
-    }
-
-    #[test]
-    fn beside_a_member_that_ignores_the_flag_a_spare_shard_must_take_the_reference() {
-        let members = members().at_level(DEFERRED_REFERENCES - 1);
-        let attempt = Attempt::Remains(Scheme::FourPlusTwo);
-        assert_eq!(with_shards(&members, attempt, 4), None);
-        assert!(!with_shards(&members, attempt, 5).unwrap().is_deferred);
     }
 
     #[test]
@@ -318,27 +308,26 @@ mod tests {
         assert!(!must_sync(Dead, None));
     }
 
-    /// Three members with two copies, of which one announces `level`.
-    fn two_copies(level: u16) -> Members {
+    /// Three members with two copies.
+    fn two_copies() -> Members {
         let mut members = Members::new(&[Alive; 3], None);
         members.roster.arrangement.copies = Some(2);
-        members.at_level(level)
+        members
     }
 
     #[test]
-    fn references_are_deferred_only_at_quorum_and_if_every_member_adds_them() {
-        let defers = |level, durability| {
-            Attempt::all(&two_copies(level).seen_by(node(0)), durability).contains(&Attempt::AbsentOwner)
+    fn references_are_deferred_only_at_quorum() {
+        let defers = |durability| {
+            Attempt::all(&two_copies().seen_by(node(0)), durability).contains(&Attempt::AbsentOwner)
         };
-        assert!(defers(DEFERRED_REFERENCES, Durability::Quorum));
-        assert!(!defers(DEFERRED_REFERENCES - 1, Durability::Quorum));
-        assert!(!defers(DEFERRED_REFERENCES, Durability::All));
-        assert!(!defers(DEFERRED_REFERENCES, Durability::Fast));
+        assert!(defers(Durability::Quorum));
+        assert!(!defers(Durability::All));
+        assert!(!defers(Durability::Fast));
     }
 
     #[test]
     fn a_silent_owner_counts_beside_one_that_has_the_chunk() {
-        let members = two_copies(DEFERRED_REFERENCES);
+        let members = two_copies();
         let cluster = members.seen_by(node(0));
         let owners = cluster.owners(chunk());
         let judge = |referred: &[ReferencedPieces]| {

@@ -167,7 +167,7 @@ impl ClusterRoom {
     }
 
     /// The bytes of files in the store, judging by the members that hold the most. A small share is too rough a sample, and a
-    /// new or full member lacks a part of its share. An earlier release does not say how much it holds for others.
+    /// new or full member lacks a part of its share.
     fn content(&self, shares: &BTreeMap<NodeId, f64>) -> f64 {
         let most = self.least_stored();
         let estimate = |(node, load): (&NodeId, &Load)| {

@@ -407,7 +407,6 @@ mod sick_owners;
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::level::DEFERRED_REFERENCES;
     use kepler_types::shard::Redundancy;
     use kepler_types::view::State;
 
@@ -464,7 +463,7 @@ mod tests {
         let scheme = Scheme::FourPlusTwo;
         let mut states = [State::Alive; 6];
         states[5] = State::Dead;
-        let members = Members::new(&states, Some(Redundancy::Coded(scheme))).at_level(DEFERRED_REFERENCES);
+        let members = Members::new(&states, Some(Redundancy::Coded(scheme)));
         let cluster = members.seen_by(node(0));
         let mut write = ChunkWrite::new(&cluster, chunk(), terms(Some(PLACEMENT_DEADLINE)));
         for (request, shard) in sends(&mut write, &cluster).into_iter().zip(scheme.shards()) {

@@ -140,7 +140,6 @@ impl Replica {
                 self.council.handle_response(storage, now, id, from, result)?;
             }
             Input::View(view) => {
-                self.batches.handle_view(&view);
                 self.council.handle_view(storage, now, &view)?;
                 let here = view.members().filter(|m| m.state.is_reachable()).map(|m| m.id).collect();
                 let step = &mut Step { storage, now, electorate: &self.council.electorate() };

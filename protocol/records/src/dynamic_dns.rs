@@ -15,7 +15,6 @@ use std::time::Duration;
 use kepler_api::FollowStatus;
 use kepler_types::backoff::Backoff;
 use kepler_types::invitation::is_private;
-use kepler_types::level::{self, Level};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, Singleton};
 use kepler_types::time::{Instant, UnixMillis};
@@ -219,9 +218,6 @@ impl Claimant {
 }
 
 impl DynamicDnsRecord {
-    /// The level from which members update the name.
-    pub const LEVEL: Level = level::DYNAMIC_DNS;
-
     /// New settings. Their first update is due at once.
     pub fn new(settings: FollowSettings) -> Self {
         Self { settings, ..Self::default() }

@@ -2,8 +2,6 @@
 //!
 //! An order counts as failed from its start until it succeeds. The pause after a failure is therefore also the lease of the node
 //! that orders, and a node that crashes in a loop stays within the rate limits of the certificate authority (CA).
-//!
-//! An earlier release drops the optional fields when it changes a record. No rate limit of its own depends on them.
 
 mod window;
 

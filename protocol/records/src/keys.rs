@@ -15,7 +15,6 @@ use kepler_api::ChosenId;
 use kepler_catalog::command::Precondition;
 use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SignIn;
-use kepler_types::level::{self, Level};
 use kepler_types::name::Name;
 use kepler_types::record::{self, Cbor, Record, StoredRecord};
 use kepler_types::time::UnixMillis;
@@ -82,11 +81,6 @@ pub struct KeyAlias {
     /// The chosen secret, encrypted with the master secret.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub sealed_secret: Vec<u8>,
-}
-
-impl KeyAlias {
-    /// The level from which members accept chosen credentials.
-    pub const LEVEL: Level = level::SHARING;
 }
 
 impl Record for KeyAlias {

@@ -10,7 +10,6 @@
 //! reservation, so of any number of them one succeeds. A completion that got no answer is like any such write:
 //! its file can surface later, also after an abort.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -304,7 +303,7 @@ fn composition(
     attributes.insert(UPLOAD_ATTRIBUTE, id.to_string()).map_err(|_| TooLarge(attributes::MAX_BYTES))?;
     let CompleteRequest { parts, sums, precondition, durability } = request.clone();
     let parts = parts.into_iter().map(|(number, version)| (id.part(number), version)).collect();
-    let moved = Moved { name: marker.name.clone(), dot: marker.dot, tickets: BTreeMap::new() };
+    let moved = Moved::new(marker.name.clone(), marker.dot);
     let moved = Some(moved).filter(|_| !Bug::CompletionLeavesMarker.is_planted());
     Ok(Composition {
         name,

@@ -90,7 +90,7 @@ pub enum Right {
     /// To add new files, without seeing or changing existing ones.
     #[n(3)]
     Add,
-    /// To read a file by its name, but not to list names. Releases before 0.2 ignore a key that has it.
+    /// To read a file by its name, but not to list names.
     #[n(4)]
     Get,
     /// To make share links with the other permissions that one has there.

@@ -19,7 +19,6 @@ use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 
 use crate::identity::ClusterId;
-use crate::level;
 use crate::node_id::NodeId;
 use crate::time::UnixMillis;
 use crate::view::{Member, Metadata, State, View};
@@ -113,8 +112,7 @@ pub fn contacts(view: &View, me: NodeId) -> Vec<&Member> {
     let can_redeem = |member: &&Member| {
         let may_return =
             matches!(member.state, State::Suspect | State::Dead) && !is_private(member.metadata.addr);
-        (matches!(member.state, State::Alive | State::Joining) || may_return)
-            && member.metadata.level >= level::RELAYS
+        (matches!(member.state, State::Alive | State::Joining) || may_return) && !member.is_fenced()
     };
     let obstacles = |member: &Member| (is_private(member.metadata.addr), !member.metadata.relays.is_empty());
     let is_open = |member: &&Member| obstacles(member) != (true, true);
@@ -286,7 +284,7 @@ mod tests {
     #[test]
     fn a_member_behind_a_nat_names_those_that_can_be_reached() {
         let (mut old, mut dead) = (member("old", "192.0.2.2", false), member("dead", "192.0.2.3", false));
-        (old.metadata.level, dead.state) = (level::FOLDERS, State::Dead);
+        (old.metadata.level, dead.state) = (crate::level::OLDEST_PEER - 1, State::Dead);
         let homes = vec![member("me", "10.0.0.2", true), member("server", "192.0.2.1", false), old, dead];
         assert_eq!(chosen(homes), ["server", "dead"]);
         assert_eq!(chosen(vec![member("me", "10.0.0.2", true)]), ["me"]);

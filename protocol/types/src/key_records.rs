@@ -65,8 +65,6 @@ impl Record for SignIn {
 impl Cbor for SignIn {}
 
 /// The caller that issued the welcome code with this id. The code ends with that caller's admin permission.
-///
-/// It is no field of [`User`], because an earlier release would drop that when it rewrites the user.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct WelcomeIssuer {
@@ -116,17 +114,6 @@ impl Record for FileTracking {
 }
 
 record::marker_encoding!(FileTracking);
-
-/// Says that a user has or had a second factor, so that a new member needs [its level](crate::level::SECOND_FACTOR).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SecondFactorUse;
-
-impl Record for SecondFactorUse {
-    const PREFIX: &'static str = "access/factor-use";
-    type Key = Singleton;
-}
-
-record::marker_encoding!(SecondFactorUse);
 
 /// The master secret from which the secrets of all keys are derived, encrypted with a cluster key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -33,6 +33,8 @@ pub enum Bug {
     CountRepeatedVotes,
     /// The stamp's count is the wall clock.
     WallClockStamp,
+    /// New versions are not dated, so the node id breaks ties. With this, a simulation shows that clocks decide nothing else.
+    UndatedVersions,
     /// A name's last tombstone is collected before all members have seen that the earlier versions ended.
     TombstoneGoesFirst,
     /// A listing uses only the local catalog.
@@ -155,7 +157,7 @@ pub enum Bug {
     // In moves.
     /// The home replicas are told that the old name has ended before they are told of the new one.
     TombstoneEarly,
-    /// Reads and pages carry a move's tombstone without the moved file, as releases before 0.6.0 do.
+    /// Reads and pages carry a move's tombstone without the moved file.
     TombstoneAlone,
     /// A delete that finds its file moved deletes it under the new name.
     DeleteFollowsMove,

@@ -22,7 +22,7 @@ pub const ATTRIBUTE: &str = "sums";
 /// The attribute of a multipart upload that names the checksum chosen for it. The finished file does not have it.
 pub const UPLOAD_CHECKSUM: &str = "kepler.checksum";
 
-/// Begins the word that lists part sizes. The word has no `=`, so releases before 0.2 skip it.
+/// Begins the word that lists part sizes.
 const PARTS: &str = "parts:";
 
 /// The S3 ETag and checksums of a file or part.

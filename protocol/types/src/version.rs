@@ -20,8 +20,8 @@ use crate::time::UnixMillis;
 /// The most dots a context holds: a name with more survivors is refused further concurrent writes.
 pub const MAX_CONTEXT: usize = 1024;
 
-/// The flag in [`Version::count`] that lets a version's time break ties. Versions of earlier releases lack it, so stored
-/// conflicts keep their heads. It is no field of its own, because an earlier release would drop that.
+/// The flag in [`Version::count`] that lets a version's time break ties. Stored versions may lack it, so that
+/// their conflicts keep their heads.
 pub const DATED: u64 = 1 << 62;
 
 /// The flag in [`Version::count`] of a move or copy that counted on the copies of an absent member. Each member adds that
@@ -194,10 +194,16 @@ pub struct Moved {
     /// The version there.
     #[n(1)]
     pub dot: Dot,
-    /// Which reservation each home replica gave for the move, counted by that replica. Only members below
-    /// [`DATED_TIES`](crate::level::DATED_TIES) read it: of two moves of one version, they undo the earlier.
+    /// Empty in new versions, and never read. Stored versions have it, and all replicas of a version must stay equal.
     #[n(2)]
     pub tickets: BTreeMap<NodeId, u64>,
+}
+
+impl Moved {
+    /// The version `dot` under the name `name`.
+    pub const fn new(name: Name, dot: Dot) -> Self {
+        Self { name, dot, tickets: BTreeMap::new() }
+    }
 }
 
 /// The maximum number of past versions that one write ends.
@@ -257,7 +263,7 @@ pub struct Version {
     /// Its writer, who may purge it; `None` if the store wrote it by itself.
     #[n(7)]
     pub by: Option<CallerId>,
-    /// Present since the cluster keeps history, which needs [`HISTORY`](crate::level::HISTORY).
+    /// Present since the cluster keeps history.
     #[n(8)]
     pub history: Option<Box<Note>>,
     /// The first version of the file that this one continues; see [`Version::file`].

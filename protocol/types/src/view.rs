@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::fitness::{Fitness, Responsiveness};
-use crate::level::Level;
+use crate::level::{self, Level};
 use crate::link::Link;
 use crate::node_id::NodeId;
 use crate::ring::{FittedTokens, Ring, WeightedNode};
@@ -149,6 +149,16 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it runs a release that is too old to work with this one. A member that is off may return upgraded.
+    pub const fn is_fenced(&self) -> bool {
+        self.state.is_reachable() && self.metadata.level < level::OLDEST_PEER
+    }
+
+    /// Whether a connection with it is allowed.
+    pub const fn may_connect(&self) -> bool {
+        self.state.is_reachable() && !self.is_fenced()
+    }
+
     /// The member as an input to the ring.
     pub(crate) fn weighted(&self) -> WeightedNode<'_> {
         let Metadata { zone, capacity, .. } = &self.metadata;
@@ -225,8 +235,7 @@ impl View {
 
     /// The live members that relay for `member`, in its order of preference.
     pub fn relays_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
-        let by_tag =
-            |tag: &u64| self.members().find(|m| m.state.is_reachable() && key_tag(&m.metadata.key) == *tag);
+        let by_tag = |tag: &u64| self.members().find(|m| m.may_connect() && key_tag(&m.metadata.key) == *tag);
         member.metadata.relays.iter().take(MAX_RELAYS).filter_map(by_tag)
     }
 
@@ -271,7 +280,7 @@ impl Member {
             clock_unset: None,
             capacity: 1 << 30,
             version: String::new(),
-            level: crate::level::CURRENT,
+            level: level::CURRENT,
             host: None,
             relays: Vec::new(),
             local: None,
@@ -311,6 +320,16 @@ mod tests {
         assert_eq!(view.ring().owners(42, 3).len(), 2);
         assert_eq!(view.member(&"dead".parse().unwrap()).unwrap().state, State::Dead);
         assert!(view.member(&"unknown".parse().unwrap()).is_none());
+    }
+
+    #[test]
+    fn only_a_member_that_runs_an_old_release_is_fenced() {
+        for state in ALL_STATES {
+            let mut member = Member::sample("a", state);
+            assert_eq!((member.is_fenced(), member.may_connect()), (false, state.is_reachable()));
+            member.metadata.level = level::OLDEST_PEER - 1;
+            assert_eq!((member.is_fenced(), member.may_connect()), (state.is_reachable(), false));
+        }
     }
 
     #[test]

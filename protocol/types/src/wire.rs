@@ -52,13 +52,13 @@ pub struct Load {
     /// Bytes of chunks stored.
     #[n(0)]
     pub used: u64,
-    /// Bytes of chunks that it still accepts. Releases before 0.2.0 do not report it.
+    /// Bytes of chunks that it still accepts, if that is known.
     #[n(1)]
     pub room: Option<u64>,
     /// Identifies the disk that limits `room`, which other nodes may share; `None` if `CAPACITY` is the limit.
     #[n(2)]
     pub disk: Option<u64>,
-    /// The part of `used` that it would not own with all members up. Releases before 0.4.0 do not report it.
+    /// The part of `used` that it would not own with all members up, if that is known.
     #[n(3)]
     pub foreign: Option<u64>,
 }

@@ -301,7 +301,7 @@ fn thumbnails(survey: &Survey) -> Vec<Finding> {
 /// Whether a running member renders all these kinds of files for the others.
 fn is_rendered_elsewhere(survey: &Survey, kinds: &str) -> bool {
     let mut rosters = reports(survey).filter_map(|(_, report)| report.cluster.roster.as_ref());
-    let can_ask = rosters.any(|roster| roster.level >= level::REMOTE_THUMBNAILS);
+    let can_ask = rosters.any(|roster| roster.level >= level::CURRENT);
     // A member without a sandbox lists all kinds in one entry.
     let overlaps = |other: &MissingDecoder| other.kinds.contains(kinds) || kinds.contains(&other.kinds);
     let mut missing_by_member = hosts(survey).filter_map(|(_, host)| host.missing_decoders.as_ref());

@@ -29,37 +29,8 @@ pub enum LogFormat {
     Json,
 }
 
-/// The modules that a filter names as `kepler_node::…`, and the log targets that they have. The first match counts.
-const MODULES: [(&str, &[&str]); 17] = [
-    ("gateway::accept", &["kepler_node::gateway::accept"]),
-    ("gateway::requests", &["kepler_node::gateway::requests"]),
-    ("gateway::s3", &["kepler_s3"]),
-    ("gateway::dav", &["kepler_dav"]),
-    ("gateway", &["kepler_node::gateway", "kepler_http", "kepler_s3", "kepler_dav"]),
-    ("service::restorer", &["kepler_service::history::restore"]),
-    // A filter may leave out the group of a module, as in `service::keys` or `store::scrub`.
-    (
-        "service",
-        &[
-            "kepler_service",
-            "kepler_service::browsing",
-            "kepler_service::cluster",
-            "kepler_service::files",
-            "kepler_service::people",
-            "kepler_service::storage",
-        ],
-    ),
-    ("replication::healer", &["kepler_replication::replicator"]),
-    ("replication", &["kepler_replication"]),
-    ("store::mounts", &["kepler_store::disks::watch"]),
-    ("store", &["kepler_store", "kepler_store::catalog", "kepler_store::chunks", "kepler_store::recovery"]),
-    ("swarm", &["kepler_net::swarm"]),
-    ("gossip", &["kepler_net::gossip"]),
-    ("machine", &["kepler_base::machine"]),
-    ("tasks", &["kepler_base::tasks"]),
-    ("telemetry", &["kepler_base::telemetry"]),
-    ("throttle", &["kepler_base::throttle"]),
-];
+/// The log targets that a filter means by `kepler_node::gateway`.
+const GATEWAY_TARGETS: [&str; 4] = ["kepler_node::gateway", "kepler_http", "kepler_s3", "kepler_dav"];
 
 /// Sends what `filter` lets through to standard error: a level, or directives such as
 /// `info,kepler_node::gateway=debug`. If standard error is the `journal` (`DEVICE:INODE`), lines begin with their priority.
@@ -86,27 +57,17 @@ pub fn init_logging(format: LogFormat, filter: &str, journal: Option<&str>) -> a
     done.map_err(|error| anyhow::anyhow!("set up logging: {error}"))
 }
 
-/// Rewrites a filter so that `kepler_node` and its modules mean the whole program, whichever crate the code is in.
-fn with_crate_targets<'a>(filter: &'a str) -> String {
-    let split =
-        |directive: &'a str| directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
-    let mut written: Vec<_> = filter.split(',').map(str::trim).map(split).collect();
-    // Of two directives that get the same target the later one counts, and that must be the more specific one.
-    written.sort_by_key(|(target, _)| target.matches("::").count());
+/// Rewrites a filter so that `kepler_node` means the whole program, and `kepler_node::gateway` all its HTTP interfaces.
+fn with_crate_targets(filter: &str) -> String {
     let mut directives = Vec::new();
-    for (target, level) in written {
-        // Release 0.3.0 printed targets such as `kepler_service::keys`, without the subject.
-        let prefix = if target.starts_with("kepler_service::") { "kepler_" } else { "kepler_node::" };
-        let moved = target.strip_prefix(prefix).and_then(|module| {
-            MODULES.iter().find_map(|(name, targets)| Some((module.strip_prefix(name)?, targets)))
-        });
-        match moved {
-            Some((inner, targets)) => {
-                directives.extend(targets.iter().map(|target| format!("{target}{inner}{level}")))
-            }
+    for directive in filter.split(',').map(str::trim) {
+        match directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len())) {
             // A directive matches every target that starts with its own.
-            None if target == "kepler_node" => directives.push(format!("kepler_{level}")),
-            None => directives.push(format!("{target}{level}")),
+            ("kepler_node", level) => directives.push(format!("kepler_{level}")),
+            ("kepler_node::gateway", level) => {
+                directives.extend(GATEWAY_TARGETS.map(|target| format!("{target}{level}")));
+            }
+            _ => directives.push(directive.to_owned()),
         }
     }
     directives.join(",")
@@ -270,29 +231,11 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_for_the_node_or_one_of_its_modules_reaches_all_crates() {
+    fn a_filter_for_the_node_or_its_gateway_reaches_all_crates() {
         assert_eq!(debug_lines("info,kepler_node=debug"), [true, true, true, true, false]);
         assert_eq!(debug_lines("info, kepler_node::gateway=debug"), [true, true, true, false, false]);
-        assert_eq!(debug_lines("kepler_node::gateway::files=debug"), [false, true, false, false, false]);
-        assert_eq!(
-            debug_lines("debug,kepler_node::replication::healer=warn"),
-            [true, true, true, false, true]
-        );
+        assert_eq!(debug_lines("debug,kepler_replication::replicator=warn"), [true, true, true, false, true]);
         assert_eq!(debug_lines("warn,kepler_s3=debug"), [false, false, true, false, false]);
-        for filter in [
-            "kepler_node::gateway::s3=info,kepler_node::gateway=debug",
-            "kepler_node::gateway=debug,kepler_node::gateway::s3=info",
-        ] {
-            assert_eq!(debug_lines(filter), [true, true, false, false, false], "{filter}");
-        }
-    }
-
-    #[test]
-    fn a_filter_may_leave_out_the_subject_of_a_service() {
-        for target in ["kepler_node::service::keys", "kepler_service::keys", "kepler_service::people::keys"] {
-            let filter = with_crate_targets(&format!("{target}=debug"));
-            assert!(filter.contains("kepler_service::people::keys=debug"), "{filter}");
-        }
     }
 
     #[test]

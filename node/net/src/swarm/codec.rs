@@ -191,13 +191,11 @@ pub(super) enum Request {
     Held(#[n(0)] HeldRequest),
     #[n(3)]
     Adopt(#[n(0)] Adopt),
-    /// Small chunks, many at a time: since [`PACKS`](kepler_types::level::PACKS).
+    /// Small chunks, many at a time.
     #[n(4)]
     Pack(#[n(0)] Vec<Offer>),
-    /// Since [`FOLDERS`](kepler_types::level::FOLDERS).
     #[n(5)]
     Refer(#[n(0)] Refer),
-    /// Since [`FORWARDING`](kepler_types::level::FORWARDING).
     #[n(6)]
     Pull(#[n(0)] Pull),
 }
@@ -255,10 +253,10 @@ pub(super) struct Offer {
     #[n(4)]
     #[cbor(default)]
     pub recovered: bool,
-    /// Whether the sender wants [`Reply::Receiving`]. Earlier releases neither ask for it nor send it.
+    /// Whether the sender wants [`Reply::Receiving`].
     #[n(5)]
     pub progress: Option<bool>,
-    /// See [`Chunk::checksum`]. Earlier releases ignore it and hash the bytes.
+    /// See [`Chunk::checksum`].
     #[n(6)]
     pub checksum: Option<u64>,
 }
@@ -290,7 +288,7 @@ pub(super) struct Fetch {
     #[n(1)]
     #[cbor(default)]
     pub background: bool,
-    /// Only these bytes are wanted. Earlier releases ignore this and send the whole chunk.
+    /// Only these bytes are wanted.
     #[n(2)]
     pub part: Option<Part>,
 }

@@ -4,10 +4,10 @@
 //! holds the connection up. A member is dialled at its own address and through its relays at the same time.
 //! Its local address is tried only on its own: in another home it may lead to another member, which would fail the whole dial.
 //!
-//! Invariant: a connection exists only to a member of the current view that is neither dead nor left,
+//! Invariant: a connection exists only to a member of the current view that is neither dead, left nor fenced,
 //! under the identity key that the view binds to it.
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::net::IpAddr;
@@ -30,7 +30,7 @@ use libp2p::swarm::{
     NetworkBehaviour, NotifyHandler, Stream, StreamUpgradeError, SubstreamProtocol, ToSwarm,
 };
 use tokio::time::Instant;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::addresses::{circuit, direct_ip, local_addr, multiaddr, peer_id, transfer_addr};
 use super::limits::{CONNECT, Server};
@@ -67,6 +67,7 @@ pub(super) struct Members {
     server: Arc<Server>,
     by_node: BTreeMap<NodeId, PeerId>,
     by_peer: HashMap<PeerId, Target>,
+    fenced: BTreeSet<NodeId>,
     links: HashMap<PeerId, Link>,
     /// The members whose latest direct connection was at their local address.
     neighbours: HashSet<PeerId>,
@@ -82,6 +83,7 @@ impl Members {
             server,
             by_node: BTreeMap::new(),
             by_peer: HashMap::new(),
+            fenced: BTreeSet::new(),
             links: HashMap::new(),
             neighbours: HashSet::new(),
             suspects: HashSet::new(),
@@ -95,7 +97,8 @@ impl Members {
         let before = std::mem::take(&mut self.by_peer);
         self.by_node.clear();
         self.suspects.clear();
-        for member in view.members().filter(|m| m.state.is_reachable() && m.id != self.node) {
+        self.note_fenced(view);
+        for member in view.members().filter(|m| m.may_connect() && m.id != self.node) {
             let id = peer_id(&member.metadata.key);
             let key = member.metadata.key;
             let relays = view.relays_of(member).filter(|relay| relay.id != self.node);
@@ -136,11 +139,24 @@ impl Members {
         }
     }
 
+    fn note_fenced(&mut self, view: &View) {
+        let before = std::mem::take(&mut self.fenced);
+        for member in view.members().filter(|member| member.is_fenced()) {
+            if !before.contains(&member.id) {
+                let version = &member.metadata.version;
+                warn!(peer = %member.id, ?version, "a member's release is too old to work with this one: upgrade it");
+            }
+            self.fenced.insert(member.id);
+        }
+    }
+
     /// Opens a stream to a member, connecting first if need be. The caller bounds how many wait.
     pub(super) fn open(&mut self, open: Open) {
         let is_wanted = |found: &PeerId| open.identity.is_none_or(|key| peer_id(&key) == *found);
         let Some(peer_id) = self.by_node.get(&open.to).copied().filter(is_wanted) else {
-            let _ = open.reply.send(Err(OpenError::NotAMember));
+            let error =
+                if self.fenced.contains(&open.to) { OpenError::Fenced } else { OpenError::NotAMember };
+            let _ = open.reply.send(Err(error));
             return;
         };
         let most = self.server.limits.connections_per_peer;

@@ -14,7 +14,6 @@ use kepler_chunks::forwarding;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::fitness::Speed;
-use kepler_types::level::{Level, REFER_BY_LINE};
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
@@ -322,18 +321,7 @@ impl Handle {
     }
 
     /// Adds a reference to each of these chunks that a member has and hashed lately; which those are, in the order asked.
-    /// `level` is the member's format level.
-    pub async fn refer(
-        &self,
-        at: NodeId,
-        level: Level,
-        ids: Vec<ChunkId>,
-        dot: Dot,
-    ) -> Result<Vec<bool>, PeerError> {
-        // Copies and restores of small files come by the thousand, and a stream would cost more than the rest of the write.
-        if level >= REFER_BY_LINE && ids.len() <= LINE_IDS {
-            return self.refer_by_line(at, ids.len(), Question::refer(ids, dot)).await;
-        }
+    pub async fn refer(&self, at: NodeId, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, PeerError> {
         let limits = &self.inner.limits;
         let mut referred = Vec::with_capacity(ids.len());
         for page in ids.chunks(MAX_IDS) {
@@ -343,26 +331,17 @@ impl Handle {
         Ok(referred)
     }
 
-    /// The same for at most [`MAX_REFERENCES`](super::MAX_REFERENCES) references of several writes. The member must have the
-    /// level [`REFERENCE_PAGES`](kepler_types::level::REFERENCE_PAGES).
+    /// The same for at most [`MAX_REFERENCES`](super::MAX_REFERENCES) references of several writes, on a line. Copies and
+    /// restores of small files come by the thousand, and a stream would cost more than the rest of the write.
     pub async fn refer_page(&self, at: NodeId, page: &[(ChunkId, Dot)]) -> Result<Vec<bool>, PeerError> {
-        self.refer_by_line(at, page.len(), Question::refer_page(page)).await
-    }
-
-    async fn refer_by_line(
-        &self,
-        at: NodeId,
-        count: usize,
-        question: Question,
-    ) -> Result<Vec<bool>, PeerError> {
+        let count = page.len();
         // A page consists of small requests, and has their timeout.
-        let answer = self.about_chunks(at, count.min(LINE_IDS), question).await?;
+        let answer = self.about_chunks(at, count.min(LINE_IDS), Question::refer_page(page)).await?;
         self.links().to(at).record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
         Ok((0..count).map(|index| answer.get(index) == Some(&1)).collect())
     }
 
-    /// Asks a member which shards it holds of each of these chunks; `None` stands for a whole copy. The member must have the
-    /// level [`CODING`](kepler_types::level::CODING).
+    /// Asks a member which shards it holds of each of these chunks; `None` stands for a whole copy.
     pub async fn pieces(&self, at: NodeId, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, PeerError> {
         let mut pieces = Vec::with_capacity(ids.len());
         for page in ids.chunks(shards::MAX_IDS) {

@@ -11,8 +11,7 @@
 //! The service [`PUSH`] takes a small chunk: the length of an offer (32 bits), the offer, the bytes. It is
 //! sent whole: asking first whether the peer has it costs more than its bytes.
 //!
-//! The service [`REFER`] adds a reference to a few chunks. Its answer has a byte for each: 1 if that was done, else 0.
-//! [`REFER_PAGE`] does the same with a dot for each chunk.
+//! The service [`REFER_PAGE`] adds references, each a chunk and a dot. Its answer has a byte for each: 1 if that was done, else 0.
 //!
 //! The services of the module `shards` ask which pieces of chunks the peer holds, and add a reference to shards.
 //!
@@ -40,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::calls::{self, ANSWERED, said};
-use super::codec::{How, Offer, Refer, StreamError, encode, within, write_body};
+use super::codec::{How, Offer, StreamError, encode, within, write_body};
 use super::limits::{IDLE, PIECE_BYTES, Server};
 use super::{Lane, MAX_BODY_BYTES, OpenError, Peer, Refusal, Service};
 
@@ -53,11 +52,8 @@ pub(super) const LINE_DOTS: usize = 64;
 /// The number of the service that takes a chunk; those below are calls.
 const PUSH: u8 = 128;
 
-/// Chunks that one request on a line may refer to.
+/// A question about more chunks than these does not go on the line of the calls.
 pub(super) const LINE_IDS: usize = 64;
-
-/// The number of the service that adds references.
-const REFER: u8 = 129;
 
 /// The number of the service that adds the references of several writes.
 const REFER_PAGE: u8 = 132;
@@ -103,12 +99,6 @@ impl Question {
     pub(super) fn refer_page(page: &[(ChunkId, Dot)]) -> Self {
         let body = minicbor::to_vec(page).expect("writing to memory cannot fail");
         Self { service: REFER_PAGE, head: Bytes::new(), tail: body.into() }
-    }
-
-    /// A reference to each of at most [`LINE_IDS`] chunks.
-    pub(super) fn refer(ids: Vec<ChunkId>, dot: Dot) -> Self {
-        let body = minicbor::to_vec(Refer { ids, dot }).expect("writing to memory cannot fail");
-        Self { service: REFER, head: Bytes::new(), tail: body.into() }
     }
 }
 
@@ -294,21 +284,11 @@ pub(super) async fn serve(
 async fn answer(kind: u8, body: Bytes, from: Peer, server: &Server) -> Result<Bytes, Refusal> {
     match kind {
         PUSH => take(body, server).await.map(|()| Bytes::new()),
-        REFER => refer(&body, server).await,
         REFER_PAGE => refer_page(&body, server).await,
         shards::PIECES => shards::answer_pieces(&body, server).await,
         shards::REFER => shards::answer_refer(&body, server).await,
         _ => calls::answer(Service::from_code(kind).ok_or(Refusal::Malformed)?, body, from, server).await,
     }
-}
-
-async fn refer(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {
-    let Refer { ids, dot } = minicbor::decode(body).map_err(|_| Refusal::Malformed)?;
-    if ids.len() > LINE_IDS {
-        return Err(Refusal::TooLarge);
-    }
-    let page = ids.into_iter().map(|id| (id, dot)).collect();
-    Ok(server.ask(server.chunks.refer_known(page)).await?.into_iter().map(u8::from).collect())
 }
 
 async fn refer_page(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {

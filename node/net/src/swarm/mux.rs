@@ -3,7 +3,7 @@
 //! The `yamux` crate copies every frame that it sends, and hands it to another task. Here a stream writes from
 //! its caller's buffer into TLS, on the caller's task. On the wire it is plain `/yamux/1.0.0`, and the tests run it against
 //! that crate.
-//! With a new framing, relays and earlier releases would need a second code path.
+//! With a new framing, relays would need a second code path.
 //!
 //! | module | owns |
 //! | --- | --- |

@@ -1,6 +1,6 @@
 //! `/kepler/ping/1`: eight bytes, sent back. The answer touches neither the disk nor a queue of the node.
 //!
-//! From level 11 the eight bytes can ask for more. The answer then goes on with the node's [`Speed`]: microseconds of a commit,
+//! The eight bytes can ask for more. The answer then goes on with the node's [`Speed`]: microseconds of a commit,
 //! and bytes a second, each in 64 bits, big-endian, and 0 if unknown. In a padded ping, zeros follow the question and the answer.
 
 use std::time::Duration;
@@ -17,9 +17,9 @@ const SPEED_BYTES: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PingKind {
-    /// Every release answers it.
+    /// Asks only for an answer.
     Plain,
-    /// Asks for the peer's speed. The peer must have the level [`FITNESS`](kepler_types::level::FITNESS).
+    /// Asks for the peer's speed.
     Speed,
     /// The same, with more than one packet in each direction.
     Padded,

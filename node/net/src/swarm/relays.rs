@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use kepler_base::config::UseRelay;
 use kepler_types::backoff::Backoff;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::{MAX_RELAYS, State, View, key_tag};
 use libp2p::core::transport::ListenerId;
@@ -103,11 +102,8 @@ impl Relays {
 
     /// Follows a new view. Members with a public address are tried first, then those that need no relay themselves.
     pub fn set_view(&mut self, me: NodeId, view: &View) {
-        let mut members: Vec<_> = view
-            .members()
-            .filter(|m| m.id != me && m.state.is_reachable() && m.metadata.level >= level::RELAYS)
-            .map(|m| &m.metadata)
-            .collect();
+        let mut members: Vec<_> =
+            view.members().filter(|m| m.id != me && m.may_connect()).map(|m| &m.metadata).collect();
         members.sort_by_key(|m| (is_private(m.addr), !m.relays.is_empty(), m.key));
         let candidates = members.into_iter();
         self.candidates = candidates
@@ -273,7 +269,7 @@ mod tests {
             clock_unset: None,
             capacity: 1,
             version: "0".into(),
-            level: level::CURRENT,
+            level: kepler_types::level::CURRENT,
             host: None,
             relays: Vec::new(),
             local: None,

@@ -1,6 +1,4 @@
 //! The settings of an e-mail alert, and the URL as which they are stored.
-//!
-//! That needs no format level. An older node fails to send to such a URL and says so, where it would ignore a new record.
 
 use std::collections::BTreeMap;
 
@@ -70,8 +68,7 @@ impl EmailSettings {
         Self::new(&request).ok()
     }
 
-    /// All settings, the password included. A node of 0.4.0 refuses this URL without quoting it, and reports that it
-    /// cannot deliver the alert.
+    /// All settings, the password included.
     pub fn to_url(&self) -> String {
         let mut url = self.server.clone();
         url.query_pairs_mut().append_pair("to", self.to.as_ref()).append_pair("from", self.from.as_ref());

@@ -10,7 +10,6 @@ use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError, Refusal};
 use kepler_store::{DueRow, Entry, ReadError, WriteError};
 use kepler_types::chunk::{Chunk, ChunkId};
-use kepler_types::level::PACKS;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
 use tracing::{debug, warn};
@@ -99,7 +98,7 @@ impl Chunks {
         all
     }
 
-    /// Sends the small local chunks in packs, if `to` accepts those, and returns each result. `address` sets a chunk's
+    /// Sends the small local chunks in packs, and returns each result. `address` sets a chunk's
     /// references. Only one pack is in memory at a time.
     async fn send_small(
         &self,
@@ -108,8 +107,7 @@ impl Chunks {
         pace: Pace,
         address: impl Fn(usize, Entry) -> Entry + Send,
     ) -> Vec<Option<SendOutcome>> {
-        let takes_packs = self.view().member(&to).is_some_and(|member| member.metadata.level >= PACKS);
-        if ids.len() < 2 || to == self.handles.me || !takes_packs {
+        if ids.len() < 2 || to == self.handles.me {
             return vec![None; ids.len()];
         }
         let mut sent = Vec::with_capacity(ids.len());

@@ -59,7 +59,6 @@ impl Chunks {
                 is_on_same_machine: metadata.addr.is_loopback()
                     || own_address == Some((metadata.addr, metadata.local)),
                 responsiveness: Responsiveness::of(view.fitness(node), &link, links.now()),
-                level: metadata.level,
             })
         });
         let Some(Chain { source, followers }) = forwarding.plan(links.now(), bytes, &Vec::from_iter(peers))

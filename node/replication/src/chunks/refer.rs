@@ -11,7 +11,6 @@ use kepler_chunks::reference::{Attempt, ReferencedPieces, left_out};
 use kepler_chunks::replicator::SendOutcome;
 use kepler_net::swarm::MAX_REFERENCES;
 use kepler_types::chunk::{ChunkId, SMALL_BYTES};
-use kepler_types::level::REFERENCE_PAGES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
@@ -208,14 +207,11 @@ impl Chunks {
         let shards =
             |all: Vec<Vec<Shard>>| all.into_iter().map(|of| of.into_iter().map(Some).collect()).collect();
         let copies = |all: Vec<bool>| super::locate::copies(all.into_iter());
-        let level = self.view().member(&node).map_or(0, |member| member.metadata.level);
         // Boxing keeps the future of the usual case small.
         match (scheme, node == *me) {
-            (None, _) if level >= REFERENCE_PAGES && ids.len() <= FEW_CHUNKS => {
-                self.refer_in_page(node, ids, dot).await.map(copies)
-            }
+            (None, _) if ids.len() <= FEW_CHUNKS => self.refer_in_page(node, ids, dot).await.map(copies),
             (None, true) => store.chunks().refer_known(ids, dot).await.ok().map(copies),
-            (None, false) => Box::pin(swarm.refer(node, level, ids, dot)).await.ok().map(copies),
+            (None, false) => Box::pin(swarm.refer(node, ids, dot)).await.ok().map(copies),
             (Some(scheme), true) => store.chunks().refer_shards(ids, scheme, dot).await.ok().map(shards),
             (Some(scheme), false) => {
                 Box::pin(swarm.refer_shards(node, ids, scheme, dot)).await.ok().map(shards)

@@ -48,7 +48,7 @@ impl Driver {
         };
         let room_left = usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room())));
         let for_disks = self.waiting_for_disks().await;
-        // Older members judge by what the machine waits for, so many removals must not displace that.
+        // Many removals must not displace what the machine waits for.
         let room = MAX_WAITING.saturating_sub(health.waiting.len() + for_disks.iter().len());
         let disks = self.handles.store.disks();
         let condition = NodeCondition {
@@ -87,7 +87,6 @@ impl Driver {
         let disks = self.handles.store.disks();
         let (what, wait) = match (disks.repair_wait(), disks.has_outage()) {
             (Some(wait), true) => ("a disk to return before its chunks are fetched", Some(wait)),
-            // Members before 0.5.0 recognize these words.
             (Some(_), false) => ("the scan of a disk that has returned", None),
             (None, true) if self.worker.chunks.is_full().await => {
                 ("a disk to return or be replaced: the others have no room for repair", None)

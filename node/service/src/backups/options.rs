@@ -5,7 +5,6 @@ use std::time::Duration;
 use kepler_api::{BackupOptions, BackupRetention, DAY};
 use kepler_base::throttle::MIN_CAP;
 use kepler_records::history::Folder;
-use kepler_types::level::{self, Level};
 
 const MAX_EXCLUDES: usize = 64;
 
@@ -27,17 +26,6 @@ pub(super) fn checked(mut options: BackupOptions, is_append_only: bool) -> Resul
     options.excludes.sort();
     options.excludes.dedup();
     Ok(options)
-}
-
-/// The level from which every member obeys these options.
-pub(super) fn level_of(options: &BackupOptions) -> Level {
-    if options.sample_percent.is_some() {
-        level::BACKUP_CHANGES
-    } else if options.is_default() {
-        level::BACKUPS
-    } else {
-        level::BACKUP_OPTIONS
-    }
 }
 
 /// The time between two runs of a new backup.

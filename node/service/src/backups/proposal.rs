@@ -20,7 +20,7 @@ impl Backups {
             proposal;
         let options = options::checked(options, append_only).map_err(AdminError::Invalid)?;
         let target = target.parse::<Target>().map_err(|error| AdminError::Invalid(error.to_string()))?;
-        self.validate(&name, &target, options::period(every_secs), &options).await?;
+        self.validate(&name, &target, options::period(every_secs)).await?;
         let mut check = match (&target, &s3) {
             (Target::Disk { node, path }, _) => self.check_folder(*node, path).await?,
             (Target::S3 { .. }, Some(s3)) => {
@@ -47,13 +47,6 @@ impl Backups {
             }
             Ok(DiskAnswer::Failed(why)) => Ok(unusable(why)),
             Ok(_) => Err(unexpected_answer(node)),
-            Err(AdminError::Write(WriteError::MemberTooOld(_))) => {
-                let mut check = found(BackupTargetState::Unchecked);
-                check
-                    .warnings
-                    .push(format!("{node} runs an older release, which cannot check the folder first"));
-                Ok(check)
-            }
             Err(error) => Err(error),
         }
     }

@@ -13,7 +13,6 @@ use kepler_backup::schedule::{Backup, RestoredRepository, State};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
 use kepler_records::history::Folder;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::StoredRecord;
 use kepler_types::time::UnixMillis;
@@ -35,7 +34,7 @@ impl Backups {
         let options = options::checked(new.options, append_only).map_err(AdminError::Invalid)?;
         let target = parse_target(&target, &secrets)?;
         let every = options::period(every_secs);
-        self.validate(&name, &target, every, &options).await?;
+        self.validate(&name, &target, every).await?;
         let target = target.to_string();
         let sealed = self.keys.secrets.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
         let id = u64::from_le_bytes(random::bytes()?);
@@ -51,7 +50,6 @@ impl Backups {
         name: &str,
         target: &Target,
         every: Duration,
-        options: &BackupOptions,
     ) -> Result<(), AdminError> {
         if !(1..=MAX_NAME).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
@@ -64,8 +62,6 @@ impl Backups {
         if let Some(node) = target.node().filter(|node| !self.names.voters().contains(node)) {
             return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
-        // A member of an earlier release would run the backup without its options.
-        self.names.requires(options::level_of(options)).await?;
         self.past.sync_with_majority().await?;
         let others = self.records.scan::<Backup>().await?.records;
         let target = target.to_string();
@@ -87,8 +83,6 @@ impl Backups {
         mut change: BackupChange,
     ) -> Result<BackupInfo, AdminError> {
         let backup = self.find(&name).await?;
-        // A member of an earlier release would drop the settings with its next write of the state.
-        self.names.requires(level::BACKUP_CHANGES).await?;
         self.past.sync_with_majority().await?;
         let state = self.state_of(&backup).await?;
         let mut changed = backup.clone().as_of(&state).with(&change);

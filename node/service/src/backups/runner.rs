@@ -15,7 +15,7 @@ use kepler_backup::task::Task;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::Progress;
-use kepler_types::{level, record};
+use kepler_types::record;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -265,10 +265,9 @@ impl Job {
             time = backups.sweeper.backup_clock.without_jump(time).await.map_err(failed)?;
         }
         let is_restored = backups.has_restored(repository.id).await?;
-        let has_old_readers = backups.names.requires(level::BACKUP_OPTIONS).await.is_err();
         let take_source =
             async || Box::pin(ClusterSource::take(backups, &self.snapshot_label())).await.map_err(failed);
-        Task { kind: self.task, backup, state, time, is_restored, has_old_readers }
+        Task { kind: self.task, backup, state, time, is_restored }
             .perform(&repository, take_source, outcome)
             .await
     }

@@ -57,7 +57,7 @@ pub(super) struct Settings {
     /// The number of copies, if an operator chose it.
     #[n(9)]
     pub copies: Option<u8>,
-    /// For their owners, and for the homes that were deleted. All else is in `users` too, where earlier releases find it.
+    /// For their owners, and for the homes that were deleted. All else is in `users` too.
     #[n(20)]
     folders: Option<Vec<SharedFolder>>,
     /// By access key. Those of revoked keys are included, so that `S3_ACCESS_KEY` does not create them again.

@@ -5,7 +5,6 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use kepler_api::AddressInfo;
 use kepler_replication::Handles;
 use kepler_types::identity::ClusterId;
-use kepler_types::level;
 use parking_lot::Mutex;
 
 use super::https::ServedCertificate;
@@ -68,15 +67,10 @@ impl ClusterAddress {
         Some(self.handles.roster_status.borrow().roster()?.constants.cluster)
     }
 
-    /// Offers no name beside a member of an earlier release, which would accept a home-only key from anywhere.
     pub fn info(&self) -> AddressInfo {
-        let view = self.handles.view.borrow().clone();
-        let level = self.handles.roster_status.borrow().roster().map_or(0, |roster| roster.level(&view));
         let mut info = AddressInfo::default();
         info.moved_from = *self.moved_from.lock();
-        if level >= level::LOCAL_NAMES {
-            info.cluster_id = self.cluster_id();
-        }
+        info.cluster_id = self.cluster_id();
         let gateways = *self.gateways.lock();
         if let Some((cluster, gateways)) = info.cluster_id.zip(gateways)
             && !self.https.is_enabled()

@@ -12,7 +12,6 @@ use kepler_offsite::email::EmailSettings;
 use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
 use kepler_offsite::{email, webhook};
 use kepler_replication::Handles;
-use kepler_types::level;
 use tracing::info;
 
 use crate::cluster::Cluster;
@@ -75,7 +74,6 @@ impl Alerts {
         if !(1..=30 * DAY.as_secs()).contains(&after_secs) {
             return Err(invalid("the delay of an alert must be from a second to 30 days"));
         }
-        self.names.requires(level::BACKUPS).await?;
         let receiver = if EmailSettings::from_url(url).is_some() { "address" } else { "URL" };
         let url = url.as_bytes();
         let others = self.list().await?;

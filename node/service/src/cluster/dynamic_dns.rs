@@ -25,7 +25,7 @@ use tracing::{info, warn};
 
 use crate::common::steps::step_after;
 use crate::people::keys::Secrets;
-use crate::storage::{Names, Procedures, Records, Storage};
+use crate::storage::{Procedures, Records, Storage};
 use crate::{AdminError, ReadError, WriteError, random};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -35,7 +35,6 @@ const PERIOD_SECS: RangeInclusive<u64> = 300..=30 * 86_400;
 
 pub(crate) struct DynamicDns {
     handles: Handles,
-    names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
     secrets: Arc<Secrets>,
@@ -44,8 +43,8 @@ pub(crate) struct DynamicDns {
 
 impl DynamicDns {
     pub(super) fn new(storage: &Storage, secrets: Arc<Secrets>) -> Self {
-        let Storage { handles, names, records, procedures, config, .. } = storage.clone();
-        Self { handles, names, records, procedures, secrets, http_bind: config.http_bind }
+        let Storage { handles, records, procedures, config, .. } = storage.clone();
+        Self { handles, records, procedures, secrets, http_bind: config.http_bind }
     }
 
     /// Replaces the settings. `https_name` is that of automatic https.
@@ -61,7 +60,6 @@ impl DynamicDns {
         if let Some(name) = https_name {
             self.check_movable(&name, &new.nodes).map_err(invalid)?;
         }
-        self.names.requires(DynamicDnsRecord::LEVEL).await?;
         let sealed_url = self.secrets.seal(url.as_bytes()).await?;
         let settings = FollowSettings { sealed_url, provider, nodes: new.nodes, every_secs };
         let replace = move |stored: Option<DynamicDnsRecord>| match stored {

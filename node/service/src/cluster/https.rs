@@ -16,7 +16,6 @@ use kepler_offsite::acme::{self, Authority};
 use kepler_records::https::{IssuedCertificate, Renewal, Site};
 use kepler_replication::Handles;
 use kepler_types::invitation::is_private_host;
-use kepler_types::level;
 use kepler_types::record::Singleton;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
@@ -92,7 +91,6 @@ impl Https {
 
     pub(crate) async fn enable(&self, request: EnableHttps) -> Result<HttpsStatus, AdminError> {
         let site = site(request).map_err(|error| AdminError::Invalid(error.to_string()))?;
-        self.names.requires(level::HTTPS).await?;
         let enable = move |stored: Option<Renewal>| {
             Some(stored.unwrap_or_default().enable(site.clone(), wall_clock()))
         };
@@ -101,7 +99,6 @@ impl Https {
     }
 
     pub(crate) async fn renew(&self) -> Result<HttpsStatus, AdminError> {
-        self.names.requires(level::RENEWAL).await?;
         let issued = self.records.get::<IssuedCertificate>(&Singleton).await?.map(|stored| stored.value);
         let renew =
             move |stored: Option<Renewal>| stored.unwrap_or_default().renew(issued.as_ref(), wall_clock());

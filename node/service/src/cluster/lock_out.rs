@@ -12,14 +12,13 @@ use kepler_api::{LockOutProgress, LockOutRequest, LockOutStep};
 use kepler_catalog::roster::Roster;
 use kepler_net::swarm::Service;
 use kepler_replication::Handles;
-use kepler_types::level;
 use kepler_types::lock_out::{RotationPlan, Round, RoundRefusal, RoundRequest};
 use kepler_types::node_id::NodeId;
 use tokio::time::Instant;
 
 pub use self::rounds::LockOutRounds;
 use crate::cluster::Cluster;
-use crate::{AdminError, OperatorError, WriteError, random};
+use crate::{AdminError, OperatorError, random};
 
 /// How long a member may take to answer once.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
@@ -127,10 +126,6 @@ impl LockOutCoordinator {
         }
         if !self.handles.swarm.ping(node, ANSWER_WITHIN).await {
             return Err(conflict(format!("{node} does not answer: switch it on, or add --without {node}")));
-        }
-        let view = self.handles.view.borrow();
-        if view.member(&node).is_some_and(|member| member.metadata.level < level::LOCK_OUT) {
-            return Err(WriteError::MemberTooOld(node).into());
         }
         Ok(())
     }

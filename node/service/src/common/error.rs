@@ -117,16 +117,6 @@ pub enum WriteError {
         answered: usize,
         needed: usize,
     },
-    /// A move in two steps wrote the new name, and then failed to delete the old one.
-    #[error("the file was copied, but {from} may not have been deleted: {}", cause.reason())]
-    HalfMoved {
-        /// The version under the new name.
-        version: Dot,
-        /// The old name.
-        from: Name,
-        /// Why deleting it failed.
-        cause: Box<WriteError>,
-    },
     /// An operation of several steps stopped after it had changed something.
     #[error("{left} (cause: {})", cause.reason())]
     Unfinished {

@@ -40,11 +40,9 @@ const ROW_BITS: u32 = 40;
 const MAX_HINT: u64 = (1 << (63 - ROW_BITS)) - 1;
 
 /// A position in one member's log.
-///
-/// As text it has the form of earlier releases, whose nodes therefore refuse it as expired and not as malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChangeCursor {
-    /// A hash of the member's id. It is 0 in a cursor of an earlier release, which only its own node accepts.
+    /// A hash of the member's id. It is 0 in a stored cursor of an earlier release, which only its own node accepts.
     hint: u64,
     position: FeedPosition,
 }

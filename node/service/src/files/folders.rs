@@ -23,7 +23,7 @@ use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
-use kepler_types::{level, record};
+use kepler_types::record;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -197,9 +197,6 @@ impl Folders {
             && to.as_str().starts_with(work.from().as_str())
         {
             return Err(WriteError::IntoItself { from: work.from().clone(), to: to.clone() });
-        }
-        if work.existing() != OverwritePolicy::Keep {
-            self.names.requires(level::FOLDER_OVERWRITE).await?;
         }
         let mut consistency = Consistency::Local;
         for _ in 0..SYNC_ATTEMPTS {

@@ -13,7 +13,6 @@ use kepler_records::keys::FormerSecret;
 use kepler_records::oidc::ProviderRecord;
 use kepler_types::access::{Key, KeyKind, Right};
 use kepler_types::key_records::SealedSecret;
-use kepler_types::level;
 use kepler_types::record::Singleton;
 use tracing::warn;
 
@@ -96,7 +95,6 @@ async fn check_ready(services: &Services) -> Result<OldMaster, AdminError> {
         }
         None => services.keys.secrets.generation().await?,
     };
-    services.names.requires(level::KEY_RESET).await?;
     Ok(OldMaster { generation, undecryptable })
 }
 

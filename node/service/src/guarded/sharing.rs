@@ -71,7 +71,6 @@ impl GuardedServices {
             self.check_readable_folder(&folder).await?;
             let keys = &self.services.keys;
             let overview = self.overview().await?;
-            keys.shared_folders.require_shared_folders().await?;
             let person = keys.accounts.bound_person(&change.user).await?;
             self.check_role_change(&folder, &person, change.role, &overview)?;
             if change.role != FolderRole::None && !self.is_admin() {

@@ -8,7 +8,6 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::{HistoryRefusal, bucket, folders, lifecycle};
 use kepler_records::procedure::CallError as _;
-use kepler_types::level;
 use kepler_types::name::Name;
 
 use crate::storage::Storage;
@@ -54,7 +53,6 @@ impl Buckets {
         match self.get(bucket).await?.lock {
             None if max_days.is_some() => Err(HistoryRefusal::NoObjectLock(bucket.clone()).into()),
             Some(lock) if lock.max_days != max_days => {
-                self.base.names.requires(level::MAX_RETENTION).await?;
                 self.change(bucket, move |settings| {
                     settings.lock.iter_mut().for_each(|lock| lock.max_days = max_days)
                 })
@@ -133,11 +131,8 @@ impl Buckets {
     async fn revoke_leases(&self) {
         let Storage { names, members, .. } = &self.base;
         let revoking = async {
-            let is_understood = names.requires(level::BUCKET_LEASES).await.is_ok();
             let is_accepted = |answer: &Option<Answer>| *answer == Some(Answer::Accepted);
-            if !(is_understood
-                && members.ask(names.voters(), &Question::RevokeBuckets).await.values().all(is_accepted))
-            {
+            if !members.ask(names.voters(), &Question::RevokeBuckets).await.values().all(is_accepted) {
                 std::future::pending().await
             }
         };

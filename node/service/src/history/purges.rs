@@ -38,7 +38,6 @@ impl Purges {
         caller: Caller,
         own: Option<OwnHistory>,
     ) -> Result<FolderStream, WriteError> {
-        self.0.names.requires_history().await?;
         info!(?request, caller = %caller.id, "a purge was requested");
         let purge = Purge { base: self.0.clone(), request, caller, own };
         let (name, missing) = match &purge.request.target {

@@ -15,7 +15,6 @@ use kepler_records::history::schedule::{Schedule, Situation, Space};
 use kepler_records::history::steady_clock::{ClockPurpose, ClockReading};
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
 use kepler_store::{DatabaseError, Usage};
-use kepler_types::level;
 use kepler_types::quota::Quota;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info, warn};
@@ -206,9 +205,7 @@ impl Sweeper {
         believed: ClockReading,
         agenda: &mut Agenda,
     ) -> Result<Report, WriteError> {
-        let has_old_member =
-            self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
-        let mut conditions = Conditions { believed: Some(believed), has_old_member, least_evictable: 0 };
+        let mut conditions = Conditions { believed: Some(believed), least_evictable: 0 };
         if let Pass::Evict(shortage) = pass {
             // A node can stay too small for years. The total spares it a scan of all history each minute.
             let history = self.base.past.usage("").await?.bytes;

@@ -109,7 +109,6 @@ impl KeyLayers {
         let passwords = Arc::new(Passwords::default());
         let secrets = Arc::new(Secrets {
             store: handles.store.clone(),
-            names: names.clone(),
             records: records.clone(),
             procedures: procedures.clone(),
             responder: storage.responder.clone(),

@@ -11,13 +11,12 @@ use kepler_base::installation::{explain_denied_folder, settings_source};
 use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
 use kepler_replication::Handles;
 use kepler_store::DiskCommandError;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use tokio::sync::Semaphore;
 
 use super::members::send_question;
 use super::names::Names;
-use crate::{AdminError, OperatorError, WriteError};
+use crate::{AdminError, OperatorError};
 
 /// How long a backup's target may take for its check. A disk may have to spin up.
 pub(crate) const CHECK_WITHIN: Duration = Duration::from_secs(20);
@@ -102,8 +101,7 @@ impl MemberDisks {
     fn check_can_answer(&self, node: NodeId) -> Result<(), AdminError> {
         let view = self.handles.view.borrow().clone();
         match view.member(&node).filter(|member| member.state.is_reachable()) {
-            Some(member) if member.metadata.level >= level::REMOTE_ADMINISTRATION => Ok(()),
-            Some(_) => Err(WriteError::MemberTooOld(node).into()),
+            Some(_) => Ok(()),
             None if self.names.voters().contains(&node) => {
                 Err(AdminError::Target(format!("{node} is down: start it, and try again")))
             }

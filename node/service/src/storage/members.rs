@@ -256,7 +256,7 @@ impl Members {
         let answer = self.ask_for_report(node).await;
         let answered = answer.is_some();
         let NodeReport { health, mut condition } = answer.unwrap_or_else(|| NodeReport::silent(node));
-        condition.fitness = view.fitness(&node);
+        condition.add_gossip(&node, view);
         // The transport has proved which node answered, whatever the answer says.
         let mut health = NodeHealth { node, answered, ..health };
         if let Some(host) = &mut health.host {

@@ -18,7 +18,6 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin, Version, head};
 use kepler_types::view::View;
-use kepler_types::{level, name};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, watch};
 
@@ -386,30 +385,14 @@ impl Names {
         ReadError::NoQuorum { answered: reachable.min(needed - 1), needed }
     }
 
-    /// Fails unless every member supports the format level `needed`.
-    ///
-    /// The level of a member that lost its disk is unknown until it is admitted again. If system names exist, the cluster
-    /// has already reached the level that introduced them, and a level never falls.
-    pub async fn requires(&self, needed: Level) -> Result<(), WriteError> {
-        let oldest = {
-            let roster_status = self.roster_status.borrow();
-            let roster =
-                roster_status.roster().ok_or_else(|| WriteError::NotReady(roster_status.reason()))?;
-            roster.oldest(&self.view.borrow())
-        };
-        match oldest {
-            Some((level, member))
-                if level < needed && (needed > level::FOLDERS || !self.has_system_names().await?) =>
-            {
-                Err(WriteError::MemberTooOld(member))
-            }
+    /// Fails unless every member is known to support the format level `needed`.
+    pub fn requires(&self, needed: Level) -> Result<(), WriteError> {
+        let roster_status = self.roster_status.borrow();
+        let roster = roster_status.roster().ok_or_else(|| WriteError::NotReady(roster_status.reason()))?;
+        match roster.oldest(&self.view.borrow()) {
+            Some((level, member)) if level < needed => Err(WriteError::MemberTooOld(member)),
             _ => Ok(()),
         }
-    }
-
-    /// Fails unless every member supports history. Once history is on they all do, also one whose level is unknown for now.
-    pub async fn requires_history(&self) -> Result<(), WriteError> {
-        if self.keeps_history().await? { Ok(()) } else { self.requires(level::HISTORY).await }
     }
 
     /// The members of the roster.
@@ -431,21 +414,6 @@ impl Names {
     /// The history that the cluster keeps where no policy is set.
     pub fn default_history(&self) -> Option<DefaultHistory> {
         self.roster_status.borrow().roster()?.constants.history
-    }
-
-    /// The format level of each member, or `None` while its process has not announced one.
-    pub fn announced_levels(&self) -> Vec<Option<Level>> {
-        let roster_status = self.roster_status.borrow();
-        let view = self.view.borrow();
-        let members = roster_status.roster().into_iter().flat_map(|roster| &roster.members);
-        let announced =
-            members.map(|(id, entry)| view.member(id).filter(|member| member.metadata.key == entry.key));
-        announced.map(|member| Some(member?.metadata.level)).collect()
-    }
-
-    async fn has_system_names(&self) -> Result<bool, ReadError> {
-        let first = self.store.catalog().list(name::OWN.to_owned(), None, None, 1).await?;
-        Ok(!first.files.is_empty())
     }
 
     /// Whether gossip considers a member reachable.

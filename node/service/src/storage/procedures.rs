@@ -264,9 +264,7 @@ impl CallError for WriteError {
     fn code(&self) -> Option<&'static str> {
         match self {
             Self::Unfinished { cause, .. } if cause.is_conflict() => cause.code(),
-            Self::Unknown { .. } | Self::TimedOut(_) | Self::Unfinished { .. } | Self::HalfMoved { .. } => {
-                Some("unknown")
-            }
+            Self::Unknown { .. } | Self::TimedOut(_) | Self::Unfinished { .. } => Some("unknown"),
             Self::NoQuorum { .. } | Self::Stalled { .. } | Self::Read(ReadError::NoQuorum { .. }) => {
                 Some("no-quorum")
             }

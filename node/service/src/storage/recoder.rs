@@ -11,7 +11,6 @@ use kepler_catalog::roster::{Change, Roster};
 use kepler_members::replica::{Operator, OperatorRefused};
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::{Handles, RosterStatus};
-use kepler_types::level::CODING;
 use kepler_types::node_id::NodeId;
 
 use crate::OperatorError;
@@ -37,11 +36,8 @@ impl Recoder {
 
     /// What the members that answer store.
     pub async fn stored(&self, roster: &Roster) -> BTreeMap<NodeId, Forms> {
-        let view = self.handles.view.borrow().clone();
         let mut asked = self.members.reachable();
-        asked.retain(|node| {
-            roster.members.contains_key(node) && view.member(node).is_some_and(|m| m.metadata.level >= CODING)
-        });
+        asked.retain(|node| roster.members.contains_key(node));
         let answers = self.members.ask(asked, &Question::Forms).await;
         let stored = answers.into_iter().filter_map(|(node, answer)| match answer {
             Some(Answer::Forms(forms)) => Some((node, forms)),

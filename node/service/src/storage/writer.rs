@@ -21,12 +21,11 @@ use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_catalog::command::{Command, Outcome, Precondition};
-use kepler_catalog::relocation::{Relocation, needs_two_steps};
+use kepler_catalog::relocation::Relocation;
 use kepler_records::history::object_version::Label;
 use kepler_types::access::CallerId;
 use kepler_types::attributes::Attributes;
 use kepler_types::file_meta::{Time, pinned};
-use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Fate, Moved, Version};
@@ -40,14 +39,12 @@ use crate::common::error::refused;
 use crate::storage::admission::Admission;
 use crate::storage::bucket_cache::LocalBuckets;
 use crate::storage::discards::Discards;
-use crate::storage::names::Names;
 use crate::storage::room_check::{RoomCheck, RoomLimit};
 use crate::{ContentPiece, Description, Receipt, Source, SumsLater, WriteError, WriteRequest};
 
 /// The catalog's write side.
 pub struct Writer {
     backend: Arc<Backend>,
-    names: Arc<Names>,
     space: SpaceAccounting,
     buckets: LocalBuckets,
     chunk_size: usize,
@@ -96,15 +93,9 @@ struct PlannedContent {
 }
 
 impl Writer {
-    pub fn new(
-        backend: Backend,
-        names: Arc<Names>,
-        space: SpaceAccounting,
-        buckets: LocalBuckets,
-        chunk_size: usize,
-    ) -> Self {
+    pub fn new(backend: Backend, space: SpaceAccounting, buckets: LocalBuckets, chunk_size: usize) -> Self {
         let in_progress = TaskTracker::new();
-        Self { backend: Arc::new(backend), names, space, buckets, chunk_size, in_progress }
+        Self { backend: Arc::new(backend), space, buckets, chunk_size, in_progress }
     }
 
     /// The size into which this node cuts new files.
@@ -173,7 +164,7 @@ impl Writer {
 
     async fn describe(&self, request: WriteRequest, options: &Options) -> Result<WritePlan, WriteError> {
         let WriteRequest { name, pieces, description, precondition, durability, sums } = request;
-        let Options { chunk_size, moved, role, .. } = options;
+        let Options { chunk_size, role, .. } = options;
         let is_edit = pieces.iter().any(
             |piece| matches!(piece, ContentPiece::Part { from: Source::Name(from, None), .. } if *from == name),
         );
@@ -187,9 +178,6 @@ impl Writer {
         };
         let (label, durability) = role.label(&name, durability, &self.buckets).await?;
         Label::write(label.as_ref(), &mut description.attributes)?;
-        if name.is_folder() || name.is_system() || !description.attributes.is_empty() || moved.is_some() {
-            self.names.requires(level::FOLDERS).await?;
-        }
         // An edit replaces the version that it read, and nothing newer.
         let precondition = match pieces.version_read(&name) {
             Some(dot) if is_edit && precondition == Precondition::None => Precondition::Head(dot),
@@ -235,7 +223,8 @@ impl Writer {
             stored = stored.with_sums(sums).await?;
         }
         if let Some(date) = content.date
-            && self.can_pin_date(name)
+            && !name.is_folder()
+            && !name.is_system()
         {
             stored.pin_date(date);
         }
@@ -250,12 +239,6 @@ impl Writer {
         } else if matches!(error, WriteError::Body(_)) {
             self.space.discards.note_interrupted(dot);
         }
-    }
-
-    /// Whether `name` is a user's file, and no member is known to predate pinned dates.
-    fn can_pin_date(&self, name: &Name) -> bool {
-        let mut levels = self.names.announced_levels().into_iter().flatten();
-        !name.is_folder() && !name.is_system() && levels.all(|announced| announced >= level::PINNED_DATES)
     }
 
     /// Deletes a name, or only its surviving version `version`.
@@ -284,7 +267,6 @@ impl Writer {
         precondition: Precondition,
         by: Option<CallerId>,
     ) -> Result<Version, WriteError> {
-        self.names.requires_history().await?;
         let command = Command::Mark {
             name: name.clone(),
             attributes,
@@ -300,7 +282,6 @@ impl Writer {
 
     /// Ends at most [`MAX_ENDED`](kepler_types::version::MAX_ENDED) past versions in one write. Turns history on.
     pub async fn end_past(&self, dots: Vec<Dot>, fate: Fate, by: Option<CallerId>) -> Result<(), WriteError> {
-        self.names.requires_history().await?;
         match self
             .backend
             .catalog
@@ -332,40 +313,7 @@ impl Writer {
         let pieces = vec![ContentPiece::Whole(Source::Version(Box::new(version)))];
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
-        match moved {
-            Some(moved) if needs_two_steps(self.names.announced_levels()) => {
-                self.copy_then_delete(request, moved, by).await
-            }
-            moved => self.write(request, Options { moved, by, ..Options::default() }).await,
-        }
-    }
-
-    /// Moves a file in two steps, for a cluster with a member that predates atomic moves. The old name is deleted only once
-    /// a majority has the new one, so a failure in between leaves the file under both names, never under none.
-    async fn copy_then_delete(
-        &self,
-        copy: WriteRequest,
-        moved: Moved,
-        by: Option<CallerId>,
-    ) -> Result<Receipt, WriteError> {
-        // Unlike an atomic move, the copy would succeed for a version that was deleted since it was listed.
-        if self.names.survivors(&moved.name).await?.iter().all(|version| version.dot != moved.dot) {
-            return Err(WriteError::NotFound((&moved.name).into()));
-        }
-        let durability = copy.durability;
-        let receipt = self.write(copy, Options { by: by.clone(), ..Options::default() }).await?;
-        match self.delete(&moved.name, Some(moved.dot), Precondition::None, durability, by).await {
-            Ok(()) | Err(WriteError::NotFound(_)) => Ok(receipt),
-            // The copy exists, so no error may say that nothing was changed.
-            Err(WriteError::NoQuorum { answered, needed } | WriteError::Unknown { answered, needed, .. }) => {
-                Err(WriteError::Unknown { version: receipt.version, answered, needed })
-            }
-            Err(cause) => Err(WriteError::HalfMoved {
-                version: receipt.version,
-                from: moved.name,
-                cause: Box::new(cause),
-            }),
-        }
+        self.write(request, Options { moved, by, ..Options::default() }).await
     }
 
     /// The receipt of a version that a majority already has.

@@ -88,12 +88,8 @@ fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() 
 
 #[test]
 fn a_write_that_may_have_happened_reports_no_counts_that_nobody_took() {
-    let (version, from) = ("node-a.00000000000000ab.7".parse().unwrap(), "a".parse().unwrap());
-    let half_moved = WriteError::HalfMoved { version, from, cause: Box::new(WriteError::NoRoom) };
-    for error in [half_moved, WriteError::TimedOut(Duration::from_secs(4))] {
-        let answer = Answer::of(error);
-        assert_eq!((answer.problem(), answer.json().get("needed")), (p(503, "unknown"), None));
-    }
+    let answer = Answer::of(WriteError::TimedOut(Duration::from_secs(4)));
+    assert_eq!((answer.problem(), answer.json().get("needed")), (p(503, "unknown"), None));
 }
 
 #[test]

@@ -24,7 +24,7 @@ use crate::database::columns::{decode, encode, meta, one, set_meta};
 use crate::error::DatabaseError;
 use crate::layout::Layout;
 
-/// Where the mark begins in the lock file. Earlier releases read only the bytes before it.
+/// Where the mark begins in the lock file.
 pub(crate) const MARK_OFFSET: u64 = 64;
 
 /// The database to which the references are complete.
@@ -56,7 +56,7 @@ const LATE_WRITES: Duration = Duration::from_secs(10);
 pub(crate) struct LockFileNote {
     /// 0 if there was none.
     pub epoch: u64,
-    /// Earlier releases note none.
+    /// A lock file that an earlier release wrote has none.
     pub mark: Option<u64>,
 }
 

@@ -30,8 +30,7 @@ pub struct Node {
     /// Takes precedence over `linktarget`.
     pub linktarget_raw: Option<Base64>,
     pub extended_attributes: Vec<ExtendedAttribute>,
-    /// Where earlier releases expect an extended attribute that no file system would accept. restic has no such field, so it
-    /// is written only during an upgrade.
+    /// Where stored snapshots may have the details that no file system would accept as an attribute. It is only read.
     pub kepler: Option<Base64>,
     pub content: Option<Vec<Id>>,
     pub subtree: Option<Id>,
@@ -81,9 +80,6 @@ impl Node {
         }
         if !self.extended_attributes.is_empty() {
             field("extended_attributes", &to_json(&self.extended_attributes));
-        }
-        if let Some(details) = &self.kepler {
-            field("kepler", &to_json(details));
         }
         field("content", &to_json(&self.content));
         if let Some(subtree) = &self.subtree {

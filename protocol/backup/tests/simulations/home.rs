@@ -116,7 +116,6 @@ impl Home {
             state: &self.state,
             time: self.world.now(),
             is_restored: false,
-            has_old_readers: false,
         };
         let source = Store { files: &self.files, names: self.files.keys(), leaves: RefCell::default() };
         task.perform(&repository, async move || Ok(source), outcome).await

@@ -171,13 +171,13 @@ pub struct NamePart {
     /// Whether no part of this name follows.
     #[n(4)]
     pub last: bool,
-    /// The tombstones among the versions of `stubs`, if there are any. Older programs neither send nor read them.
+    /// The tombstones among the versions of `stubs`, if there are any.
     #[n(5)]
     pub tombstones: Option<Vec<Version>>,
     /// The past versions that the receiver may lack, or whose end it may not know, by dot.
     #[n(6)]
     pub past: Option<Vec<PastVersion>>,
-    /// The files that were moved away, under their new names. Releases before 0.6.0 neither send nor read them.
+    /// The files that were moved away, under their new names.
     #[n(7)]
     pub targets: Option<Vec<Version>>,
 }

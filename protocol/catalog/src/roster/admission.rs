@@ -9,13 +9,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_types::identity::DatabaseId;
-use kepler_types::level;
-use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
 
-use super::recoding::{self, AnnouncedState};
+use super::recoding;
 use super::{Change, Entry, MAX_MEMBERS, Reason, Roster};
 
 /// The longest silence that is required of a dead member before another key may take over its id.
@@ -25,7 +23,6 @@ const TAKEOVER_QUIET: Duration = Duration::from_secs(10);
 struct GossipEntry {
     state: State,
     key: [u8; 32],
-    level: Level,
     /// When it was last seen reachable.
     live_at: Instant,
 }
@@ -81,7 +78,6 @@ impl Presence {
         for member in view.members().take(4 * MAX_MEMBERS) {
             let state = member.state;
             let key = member.metadata.key;
-            let level = member.metadata.level;
             let live_at = match self.view.get(&member.id) {
                 _ if state.is_reachable() => now,
                 // It counts as live until this node saw it become unreachable.
@@ -89,7 +85,7 @@ impl Presence {
                 Some(_) => now,
                 None => self.opened,
             };
-            next.insert(member.id, GossipEntry { state, key, level, live_at });
+            next.insert(member.id, GossipEntry { state, key, live_at });
         }
         self.view = next;
     }
@@ -145,11 +141,6 @@ impl Presence {
         self.view.get(node).map(|seen| seen.key)
     }
 
-    /// The format level that a node announces under this key, once gossip shows it.
-    pub fn level(&self, node: &NodeId, key: &[u8; 32]) -> Option<Level> {
-        self.seen(node, key).map(|seen| seen.level)
-    }
-
     /// Whether the member announced that it left.
     pub fn has_left(&self, node: &NodeId, entry: &Entry) -> bool {
         self.seen(node, &entry.key).is_some_and(|seen| seen.state == State::Left)
@@ -190,44 +181,15 @@ impl Presence {
         replaced || self.is_silent(now, node, entry)
     }
 
-    /// What gossip shows of a node under this key.
-    pub fn announced(&self, node: &NodeId, key: &[u8; 32]) -> Option<AnnouncedState> {
-        let seen = self.seen(node, key)?;
-        Some(AnnouncedState { level: seen.level, is_departing: seen.state.is_departing() })
-    }
-
-    /// Whether `change` admits a node that is not known to understand the level `needed`.
-    pub fn admits_below(&self, change: &Change, needed: Level) -> bool {
-        let is_below =
-            |entry: &Entry| self.level(&change.node, &entry.key).is_none_or(|theirs| theirs < needed);
-        change.node != self.me && change.entry.as_ref().is_some_and(is_below)
-    }
-
     /// `Ok` if this node accepts `change` as the successor of `roster`, otherwise the reason.
     pub fn judge(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
         if let Some(redundancy) = change.redundancy {
             if change.is_granted_by(roster) {
                 return Err(format!("the redundancy is already {redundancy}"));
             }
-            return recoding::check(roster, change, &|node, key| self.announced(node, key))
-                .map_err(|unfit| unfit.to_string());
+            let is_departing = |node: &NodeId, entry: &Entry| self.resigns(node, entry);
+            return recoding::check(roster, redundancy, is_departing).map_err(|unfit| unfit.to_string());
         }
-        self.judge_member(now, roster, change)?;
-        let node = change.node;
-        // The node may have asked to join before the redundancy was changed.
-        if roster.redundancy.is_some() && self.admits_below(change, level::CODING) {
-            return Err(format!("{node} is not known to run a release with erasure coding"));
-        }
-        if roster.arrangement.is_in_use() && self.admits_below(change, level::ARRANGEMENT) {
-            return Err(format!(
-                "{node} is not known to run a release that follows this cluster's redundancy"
-            ));
-        }
-        Ok(())
-    }
-
-    /// Like [`Presence::judge`] for a change of a member, but ignores the member's release.
-    pub fn judge_member(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
         let node = change.node;
         let bound = roster.members.get(&node);
         match (&change.entry, bound, change.reason) {

@@ -1,14 +1,11 @@
 //! How a roster departs from what the founder's constants give: its copies, its voters and its tokens.
-//!
-//! Invariant: unless a roster has the default arrangement, all its members understand
-//! [`ARRANGEMENT`](kepler_types::level::ARRANGEMENT). An earlier release would ignore it, and count other majorities.
 
 use kepler_types::ring::{FittedTokens, token};
 use minicbor::{Decode, Encode};
 
 use super::MAX_MEMBERS;
 
-/// The copies, voters and tokens of a roster. A cluster that an earlier release founded starts with the default.
+/// The copies, voters and tokens of a roster. A stored roster without them has the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Arrangement {
@@ -30,14 +27,8 @@ pub struct Arrangement {
 }
 
 impl Arrangement {
-    /// Whether members of an earlier release can be on the roster.
-    pub fn is_default(&self) -> bool {
+    pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// Whether an earlier release would place or count anything differently.
-    pub fn is_in_use(&self) -> bool {
-        self.copies.is_some() || self.voters.is_some() || !self.tokens.is_empty()
     }
 
     /// Whether it has all that an operator chose in `wanted`. Tokens are not chosen.

@@ -41,7 +41,6 @@ use held::{
     FLOOR, KnownFloor, MARK, REMOVALS, load,
 };
 use kepler_types::identity::{ClusterId, DatabaseId};
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::View;
@@ -419,14 +418,7 @@ impl Council {
             has_every_write: self.has_every_write(),
             ends: self.ends(),
             has_default_history: self.has_default_history(),
-            dates_versions: !self.has_member_below(level::DATED_TIES),
         }
-    }
-
-    /// Whether gossip shows a member of the roster with a lower format level.
-    fn has_member_below(&self, needed: level::Level) -> bool {
-        let mut members = self.roster().into_iter().flat_map(|roster| &roster.members);
-        members.any(|(node, entry)| self.presence.level(node, &entry.key).is_some_and(|level| level < needed))
     }
 
     fn has_default_history(&self) -> bool {

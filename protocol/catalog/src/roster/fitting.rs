@@ -106,7 +106,7 @@ fn give_all_tokens_to(holder: NodeId, roster: &mut Roster) {
     let count = |id: &NodeId| if *id == holder { token::MIN_TOKENS } else { 0 };
     roster.arrangement.tokens = roster.members.keys().map(|id| (*id, count(id))).collect();
     roster.arrangement.is_for_one_machine = true;
-    // Release 0.3.0 gives the others their tokens only if it fits them.
+    // The others get their tokens by fitting, once a redundancy is chosen.
     roster.arrangement.fits = true;
 }
 

@@ -1,12 +1,10 @@
 //! What an operator's choice of redundancy changes in a roster, and whether the members can hold it.
 
-use kepler_types::level;
-use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::view::View;
 
-use super::{Arrangement, Change, DecidedRoster, Roster, fitting};
+use super::{Arrangement, Change, DecidedRoster, Entry, Roster, fitting};
 
 /// The voters with which any one member may be down.
 const SAFE_VOTERS: u8 = 3;
@@ -88,25 +86,9 @@ pub enum Unfit {
         /// The members that are not leaving.
         staying: usize,
     },
-    /// An older program would collect shards.
-    #[error("{0} runs a release without erasure coding: upgrade every member first")]
-    Older(NodeId),
-    /// An older program would ignore the arrangement.
-    #[error("{0} runs a release that cannot change the copies or fit the ring: upgrade every member first")]
-    CannotArrange(NodeId),
     /// The number of copies is out of range.
     #[error("the number of copies must be 1 to {0}")]
     Copies(u8),
-    /// The member may run any program.
-    #[error("it is unknown which release {0} runs: start it, or forget it with `kepler cluster forget {0}`")]
-    Unknown(NodeId),
-}
-
-/// What gossip shows of a member under the key that the roster binds it to.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct AnnouncedState {
-    pub level: Level,
-    pub is_departing: bool,
 }
 
 /// The change by which `proposer` reaches `goal`; `None` if `roster` has it already.
@@ -114,9 +96,9 @@ pub(super) struct AnnouncedState {
 /// # Errors
 /// The first obstacle among the members, as `view` shows them.
 pub fn change(roster: &Roster, view: &View, proposer: NodeId, goal: Goal) -> Result<Option<Change>, Unfit> {
-    change_by(roster, proposer, goal, &|node, key| {
-        let member = view.member(node).filter(|member| member.metadata.key == *key)?;
-        Some(AnnouncedState { level: member.metadata.level, is_departing: member.state.is_departing() })
+    change_by(roster, proposer, goal, |node, entry| {
+        view.member(node)
+            .is_some_and(|member| member.metadata.key == entry.key && member.state.is_departing())
     })
 }
 
@@ -127,65 +109,37 @@ pub fn apply(roster: &Roster, change: &Change) -> Roster {
     next
 }
 
-/// Tells what gossip shows of a member under a key.
-pub(super) type Gossip<'a> = &'a dyn Fn(&NodeId, &[u8; 32]) -> Option<AnnouncedState>;
-
 pub(super) fn change_by(
     roster: &Roster,
     proposer: NodeId,
     goal: Goal,
-    announced: Gossip<'_>,
+    is_departing: impl Fn(&NodeId, &Entry) -> bool,
 ) -> Result<Option<Change>, Unfit> {
     let most_copies = MOST_COPIES.max(roster.constants.replication_factor);
     if goal.copies.is_some_and(|copies| !(1..=most_copies).contains(&copies)) {
         return Err(Unfit::Copies(most_copies));
     }
     let mut change = Change::recode(proposer, goal.redundancy);
-    // During a rolling upgrade, a scheme can still be chosen. It then keeps the voters and the tokens.
-    if goal.copies.is_some() || goal.fit || check_arrangeable(roster, announced).is_ok() {
-        change.arrangement = Some(goal.arrangement(roster)).filter(|next| *next != roster.arrangement);
-    }
+    change.arrangement = Some(goal.arrangement(roster)).filter(|next| *next != roster.arrangement);
     if change.is_granted_by(roster) {
         return Ok(None);
     }
-    check(roster, &change, announced)?;
+    check(roster, goal.redundancy, is_departing)?;
     Ok(Some(change))
 }
 
-/// Checks that the members can hold a change of the redundancy.
-pub(super) fn check(roster: &Roster, change: &Change, announced: Gossip<'_>) -> Result<(), Unfit> {
-    if let Some(to) = change.redundancy.filter(|to| *to != roster.redundancy()) {
-        check_scheme(roster, to, announced)?;
-    }
-    if change.arrangement.is_some() { check_arrangeable(roster, announced) } else { Ok(()) }
-}
-
-fn check_arrangeable(roster: &Roster, announced: Gossip<'_>) -> Result<(), Unfit> {
-    if !roster.arrangement.is_default() {
-        return Ok(());
-    }
-    roster.members.iter().try_for_each(|(node, entry)| match announced(node, &entry.key) {
-        None => Err(Unfit::Unknown(*node)),
-        Some(announced) if announced.level < level::ARRANGEMENT => Err(Unfit::CannotArrange(*node)),
-        Some(_) => Ok(()),
-    })
-}
-
+/// Checks that the members can hold a new redundancy.
+///
 /// Going back to copies is always possible: it is the way out for a cluster that has lost members.
-fn check_scheme(roster: &Roster, redundancy: Redundancy, announced: Gossip<'_>) -> Result<(), Unfit> {
+pub(super) fn check(
+    roster: &Roster,
+    redundancy: Redundancy,
+    is_departing: impl Fn(&NodeId, &Entry) -> bool,
+) -> Result<(), Unfit> {
     let Some(scheme) = redundancy.scheme() else { return Ok(()) };
-    let members = || roster.members.iter().map(|(node, entry)| (*node, announced(node, &entry.key)));
-    let staying = members().filter(|(_, announced)| announced.is_none_or(|it| !it.is_departing)).count();
-    if staying < scheme.width() {
+    let staying = roster.members.iter().filter(|(node, entry)| !is_departing(node, entry)).count();
+    if redundancy != roster.redundancy() && staying < scheme.width() {
         return Err(Unfit::TooFew { scheme, staying });
     }
-    // A cluster that has been coded before has admitted no older program since.
-    if roster.redundancy.is_some() {
-        return Ok(());
-    }
-    members().try_for_each(|(node, announced)| match announced {
-        None => Err(Unfit::Unknown(node)),
-        Some(announced) if announced.level < level::CODING => Err(Unfit::Older(node)),
-        Some(_) => Ok(()),
-    })
+    Ok(())
 }

@@ -17,19 +17,13 @@ use std::time::Duration;
 use kepler_testkit::chance::PERCENT;
 use kepler_testkit::effort::{find_seed, seeds, with_seeds};
 use kepler_types::identity::{ClusterId, DatabaseId};
-use kepler_types::key_records::SecondFactorUse;
-use kepler_types::level;
 use kepler_types::planted::{Bug, Bugs};
-use kepler_types::record::{self, Singleton};
-use kepler_types::time::UnixMillis;
-use kepler_types::version::{Context, Version};
 use kepler_types::view::{Member, State, View};
 use world::{World, id};
 
 use super::council::{Bootstrap, OperatorRefused, Peer};
 use super::message::{Question, RING_VERSION, Request};
 use super::{Constants, Entry, Roster};
-use crate::storage::Survivor;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -377,45 +371,6 @@ fn a_node_with_another_replication_factor_is_told_why_it_is_not_admitted() {
 }
 
 #[test]
-fn a_node_with_an_older_program_is_told_so_and_admitted_once_it_has_a_newer_one() {
-    let mut world = World::of(8, 2);
-    world.nodes[1].level = level::REQUIRED - 1;
-    world.start_all();
-    world.run(Duration::from_secs(5));
-    assert_eq!(world.council(0).roster().unwrap().members.len(), 1);
-    assert!(world.refusals.iter().any(|(i, why)| *i == 1 && why.contains("older")));
-    world.nodes[1].level = level::REQUIRED;
-    world.run_until("it is admitted", MINUTE, |w| w.settled(&all(2)));
-}
-
-#[test]
-fn a_cluster_with_a_second_factor_admits_only_a_program_that_asks_for_it() {
-    let mut world = World::of(8, 2);
-    world.start(0);
-    let name = record::name_of::<SecondFactorUse>(&Singleton).unwrap();
-    let version = Version {
-        name: name.clone(),
-        dot: world.write_to("a", &[0]),
-        context: Context::default(),
-        count: 1,
-        content: None,
-        created_at: UnixMillis(0),
-        moved: None,
-        by: None,
-        history: None,
-        first: None,
-    };
-    world.nodes[0].disk.survivors.insert(name, vec![Survivor { version, published: true }]);
-    world.nodes[1].level = level::SECOND_FACTOR - 1;
-    world.start(1);
-    world.run(Duration::from_secs(5));
-    assert_eq!(world.council(0).roster().unwrap().members.len(), 1);
-    assert!(world.refusals.iter().any(|(i, why)| *i == 1 && why.contains("older")));
-    world.nodes[1].level = level::SECOND_FACTOR;
-    world.run_until("it is admitted", MINUTE, |w| w.settled(&all(2)));
-}
-
-#[test]
 fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
     let entry = |key| Entry { key: [key; 32], database: DatabaseId([key; 16]), zone: None, capacity: 1 };
     let constants = Constants {
@@ -627,8 +582,6 @@ fn duel(seed: u64) -> World {
 /// the third proposes something else.
 fn decided_unheard(seed: u64) -> World {
     let mut world = World::of(seed, 3);
-    // The newcomers never gossip. Only a roster with an earlier release admits a node of unknown level.
-    world.nodes[1].level = level::ARRANGEMENT - 1;
     world.start_all();
     world.run_until("three are admitted", MINUTE, |w| w.settled(&all(3)));
     world.add(Bootstrap::Join);

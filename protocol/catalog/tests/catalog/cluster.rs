@@ -207,7 +207,6 @@ fn a_save_that_surfaces_late_does_not_hide_a_later_one() {
     for (early, late) in [(0, 2), (2, 0)] {
         let mut net = Net::new(15, 3, 3);
         net.clocks.fill(0);
-        net.nodes.iter_mut().for_each(|node| node.electorate.dates_versions = true);
         let file = name("x");
         dot_of(&net.put(1, &file, 1, NONE, Durability::All));
         net.partition(&[early]);

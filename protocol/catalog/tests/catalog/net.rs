@@ -44,7 +44,6 @@ pub(super) fn electorate(members: impl IntoIterator<Item = NodeId>, replicas: us
         is_intact: true,
         ends: Ends::Met,
         has_default_history: false,
-        dates_versions: false,
     }
 }
 

@@ -39,14 +39,6 @@ impl Members {
         }
     }
 
-    /// The same members under the roster's keys, of which the first announces `level`.
-    pub(crate) fn at_level(self, level: u16) -> Self {
-        let mut gossiped: Vec<_> = self.view.members().cloned().collect();
-        gossiped.iter_mut().for_each(|member| member.metadata.key = [0; 32]);
-        gossiped[0].metadata.level = level;
-        Self { view: View::new(1 << 30, gossiped), ..self }
-    }
-
     /// The same members, of which the one with this index says so of itself.
     pub(crate) fn ailing(self, index: usize, fitness: Fitness) -> Self {
         Self { view: self.view.with_fitness([(node(index), fitness)]), ..self }

@@ -1,7 +1,6 @@
 //! What one member asks another about its disks, on behalf of an operator.
 //!
-//! These messages need [`REMOTE_ADMINISTRATION`](kepler_types::level::REMOTE_ADMINISTRATION). They share
-//! `/kepler/operations/1` with those of [`kepler_api::wire`], and so use other indexes.
+//! These messages share `/kepler/operations/1` with those of [`kepler_api::wire`], and so use other indexes.
 
 use kepler_api::{DiskAction, DiskStatus};
 use minicbor::{Decode, Encode};

@@ -1,4 +1,4 @@
-//! Findings about members that gossip, but do not work well: unfit ones, slow ones, and broken links.
+//! Findings about members that gossip, but do not work well: unfit, slow and fenced ones, and broken links.
 //!
 //! A member whose gossip arrives is not blamed for a silence that has another known cause.
 
@@ -58,7 +58,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool,
     let broken = broken_links(facts);
     for node in nodes.iter().filter(|node| !node.answered) {
         let id = node.node;
-        let ailment = absence(id, of(facts, id));
+        let ailment = fencing(facts, id).or_else(|| absence(id, of(facts, id)));
         let is_behind_broken_link = broken.iter().any(|ends| ends.contains(&id));
         if ailment.is_some() || is_heard(facts, id) && (is_isolated || is_behind_broken_link) {
             findings.retain(|problem| problem.kind != ProblemKind::MEMBER_AWAY || problem.node != Some(id));
@@ -79,6 +79,17 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool,
 
 pub(super) fn has_bad_disk(facts: &Facts<'_>, node: NodeId) -> bool {
     of(facts, node).blames_disk()
+}
+
+pub(super) fn is_fenced(facts: &Facts<'_>, node: NodeId) -> bool {
+    fencing(facts, node).is_some()
+}
+
+fn fencing(facts: &Facts<'_>, node: NodeId) -> Option<HealthProblem> {
+    let version = facts.conditions.get(&node)?.fenced_version.as_ref()?;
+    let text = format!("{node} runs KeplerFS {version}, which is too old to work with this release");
+    let remedy = "Upgrade KeplerFS on it. It keeps its data meanwhile";
+    Some(HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, text).on(node).remedy(remedy))
 }
 
 fn of(facts: &Facts<'_>, node: NodeId) -> Fitness {

@@ -53,7 +53,6 @@ pub fn why_keep_master_secret(tried: &BTreeSet<u32>, member: &NodeReport) -> Opt
     let cause = match &member.condition.cluster_keys {
         Some(keys) if keys.is_subset(tried) => return None,
         Some(_) => "it has another CLUSTER_KEY. Add that key on all machines, as CLUSTER_KEY=NEW,OLD",
-        None if member.health.answered => "it runs an earlier release. Upgrade it",
         None => {
             "it does not answer. If it has the old key, set CLUSTER_KEY=NEW,OLD on all machines. Otherwise start it, or \
              remove it with `kepler cluster forget`"
@@ -71,8 +70,6 @@ mod tests {
         let tried = BTreeSet::from([1]);
         let mut member = NodeReport::silent("a".parse().unwrap());
         assert!(why_keep_master_secret(&tried, &member).unwrap().contains("does not answer"));
-        member.health.answered = true;
-        assert!(why_keep_master_secret(&tried, &member).unwrap().contains("earlier release"));
         member.condition.cluster_keys = Some([1, 2].into());
         assert!(why_keep_master_secret(&tried, &member).unwrap().contains("another CLUSTER_KEY"));
         member.condition.cluster_keys = Some([1].into());

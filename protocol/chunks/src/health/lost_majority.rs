@@ -27,7 +27,7 @@ impl LostMajority {
         let (survivor, standing) = standings().find(|(_, standing)| is_current(standing))?;
         let answer_of = |id: &NodeId| nodes.iter().find(|node| node.node == *id && node.answered);
         let is_replaced = |id: &NodeId| {
-            // An earlier release does not report its standing, so the survivor's word counts.
+            // For a member that reports no standing, the survivor's word counts.
             let by_survivor = standing.lost.contains(id);
             answer_of(id)
                 .is_some_and(|node| node.standing.as_ref().map_or(by_survivor, |own| !own.is_registered))

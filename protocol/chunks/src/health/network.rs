@@ -66,7 +66,7 @@ fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findi
         };
         let text = format!(
             "{node} stays a member while it is away, so that any two of the three are a majority. Until it \
-             returns, writes with durability=all are refused, and some cleanup and format upgrades wait"
+             returns, writes with durability=all are refused, and some cleanup waits"
         );
         findings.push(note(ProblemKind::MEMBER_KEPT, text).on(node).remedy(advice));
     }

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_api::{NodeHealth, SettingsSource, Waiting};
+use kepler_api::{NodeHealth, SettingsSource};
 use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
+use kepler_types::view::View;
 use minicbor::{Decode, Encode};
 
 use crate::replicator::FillStage;
 use crate::unclaimed::RestoreReport;
 
-/// The facts that releases before 0.5.0 have no field for.
+/// The facts about a member that only other members see.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct NodeCondition {
@@ -55,31 +56,28 @@ pub struct NodeCondition {
     /// Why it cannot tell whether its database was restored.
     #[n(12)]
     pub restore_check_failure: Option<String>,
-    /// The fingerprints of its cluster keys; `None` before release 0.6.0.
+    /// The fingerprints of its cluster keys; `None` if it did not answer.
     #[n(13)]
     pub cluster_keys: Option<BTreeSet<u32>>,
     /// The asking node takes this from gossip, because an unfit member may not answer.
     #[cbor(skip)]
     pub fitness: Fitness,
+    /// Its version, if it [is fenced](kepler_types::view::Member::is_fenced). This is from gossip too.
+    #[cbor(skip)]
+    pub fenced_version: Option<String>,
 }
 
 impl NodeCondition {
+    /// Adds what gossip shows of the member `node`.
+    pub fn add_gossip(&mut self, node: &NodeId, view: &View) {
+        self.fitness = view.fitness(node);
+        let fenced = view.member(node).filter(|member| member.is_fenced());
+        self.fenced_version = fenced.map(|member| member.metadata.version.clone());
+    }
+
     /// Whether its chunks without names may belong to files that a restore has hidden.
     pub(super) const fn may_be_restored(&self) -> bool {
         self.restore.is_some() || self.newer_database_copy.is_some() || self.restore_check_failure.is_some()
-    }
-
-    /// Releases before 0.5.0 report these facts only as texts. Their words are final, whatever this release says.
-    fn of_earlier_release(waiting: &[Waiting]) -> Self {
-        let awaits = |what: &str| waiting.iter().any(|wait| wait.what == what);
-        let removals = waiting.iter().filter_map(Waiting::as_removal);
-        Self {
-            is_repair_out_of_room: awaits("room for the chunks of absent members"),
-            is_scanning_disk: awaits("the scan of a disk that has returned"),
-            leave_obstacle: waiting.iter().find_map(Waiting::as_leave).map(str::to_owned),
-            removal_obstacles: removals.map(|(member, cause)| (member, cause.to_owned())).collect(),
-            ..Self::default()
-        }
     }
 }
 
@@ -113,11 +111,10 @@ impl NodeReport {
         minicbor::to_vec(answer).expect("writing to memory cannot fail")
     }
 
-    /// Decodes the answer of any release; `None` if the bytes are no such answer.
+    /// Decodes the answer; `None` if the bytes are no such answer.
     pub fn from_answer(bytes: &[u8]) -> Option<Self> {
         let HealthAnswer::Health(health, condition) = minicbor::decode(bytes).ok()?;
-        let condition = condition.unwrap_or_else(|| NodeCondition::of_earlier_release(&health.waiting));
-        Some(Self { health, condition })
+        Some(Self { health, condition: condition? })
     }
 
     /// Separates the two parts of each report.
@@ -167,27 +164,6 @@ mod tests {
     }
 
     #[test]
-    fn the_texts_of_an_earlier_release_become_its_condition() {
-        let texts = [
-            "room for the chunks of absent members",
-            "the scan of a disk that has returned",
-            "its leave: x",
-            "the removal of b: y",
-        ];
-        let waiting = texts.map(|what| Waiting { what: what.to_owned(), until_secs: None }).into();
-        let health = NodeHealth { waiting, ..NodeHealth::idle("a".parse().unwrap()) };
-        let report = NodeReport::from_answer(&Answer::Health(Box::new(health)).to_bytes()).unwrap();
-        let expected = NodeCondition {
-            is_repair_out_of_room: true,
-            is_scanning_disk: true,
-            leave_obstacle: Some("x".to_owned()),
-            removal_obstacles: [("b".parse().unwrap(), "y".to_owned())].into(),
-            ..NodeCondition::default()
-        };
-        assert_eq!(report.condition, expected);
-    }
-
-    #[test]
     fn releases_with_and_without_the_condition_read_each_other() {
         let health = NodeHealth::idle("a".parse().unwrap());
         let condition = NodeCondition {
@@ -202,8 +178,6 @@ mod tests {
         let bytes = report.clone().into_answer();
         assert_eq!(NodeReport::from_answer(&bytes), Some(report));
         assert_eq!(Answer::from_bytes(&bytes).unwrap(), earlier);
-        let expected = NodeReport { health, condition: NodeCondition::default() };
-        assert_eq!(NodeReport::from_answer(&earlier.to_bytes()), Some(expected));
         assert_eq!(NodeReport::from_answer(&Answer::Accepted.to_bytes()), None);
     }
 }

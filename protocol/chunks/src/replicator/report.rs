@@ -26,7 +26,6 @@ impl Replicator {
             wait("absent members to return before their chunks are copied", Some(at));
         }
         if self.budget.is_spent() {
-            // Members before 0.5.0 recognize these words.
             wait("room for the chunks of absent members", None);
         }
         // A node without a roster deletes nothing either, although no member is dead.

@@ -1,7 +1,6 @@
 //! The request to give back the room of writes that no file will come of.
 //!
-//! It shares `/kepler/operations/1` with [`kepler_api::wire`], and so uses another index. A release up to 0.4.0 ignores it, and
-//! collects the pieces after their grace period.
+//! It shares `/kepler/operations/1` with [`kepler_api::wire`], and so uses another index.
 
 use std::collections::BTreeSet;
 

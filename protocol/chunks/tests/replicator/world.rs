@@ -106,7 +106,7 @@ pub struct World {
     /// The node whose store fails to read pages. `refused` counts the failed reads.
     pub unreadable: Option<usize>,
     pub refused: u64,
-    /// The node whose store has no sums, so that it reads every chunk as earlier releases do.
+    /// The node whose store has no sums, so that it reads every chunk whole.
     pub without_sums: Option<usize>,
     /// Chunks that peers asked the stores about.
     pub looked: usize,

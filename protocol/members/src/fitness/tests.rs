@@ -236,7 +236,7 @@ fn a_disk_is_slow_only_beside_much_faster_ones() {
     for (situation, members, is_slow, answer, fitness) in [
         ("a worn SD card", 3, true, fast, SlowDisk),
         ("equal machines under load", 3, true, |_| Some(SLOW), Fit),
-        ("peers of an earlier release", 3, true, |_| Some(Speed::default()), Fit),
+        ("peers of unknown speed", 3, true, |_| Some(Speed::default()), Fit),
         ("some fast commits", 3, false, fast, Fit),
         ("a cluster of one", 1, true, fast, Fit),
     ] {

@@ -29,7 +29,7 @@ pub struct Candidate {
     pub gateway: SocketAddrV4,
     /// Whether its datagrams come from that address. Two homes often have the same subnet.
     pub is_direct: bool,
-    /// How fit it says it is. Only `NameOffer` uses this, so that every release elects the same holder.
+    /// How fit it says it is. Only `NameOffer` uses this, and the election does not.
     pub grade: Grade,
 }
 

@@ -1,7 +1,6 @@
 //! When a member withdraws its offer to answer for the cluster's name, because a neighbour can serve it better.
 //!
-//! The election itself ignores fitness, so a member of an earlier release elects the same holder. If no member is fit, one still
-//! holds the name, for reading.
+//! The election itself ignores fitness. If no member is fit, one still holds the name, for reading.
 
 use std::time::Duration;
 

@@ -3,16 +3,14 @@
 //! A batch is only an envelope. Each request keeps its own answer, and a lost batch is so many lost requests. Nothing waits
 //! for a batch to fill, and a single request leaves as it is.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use kepler_catalog::Transmit;
 use kepler_catalog::message::{self as catalog, encoded_len};
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
-use kepler_types::view::View;
 use kepler_types::wire::Unreachable;
 
 use super::message::{CallId, Output, Request, Response};
@@ -35,8 +33,6 @@ struct Route {
 /// The catalog's requests on their way out.
 pub(super) struct Batches {
     most_requests: usize,
-    /// The members whose format level has batches.
-    receivers: BTreeSet<NodeId>,
     waiting: BTreeMap<Route, VecDeque<Transmit>>,
     /// The ids in each batch that has no answer yet, under the first of them.
     sent: BTreeMap<u64, Vec<u64>>,
@@ -44,19 +40,14 @@ pub(super) struct Batches {
 
 impl Batches {
     pub const fn new(most_requests: usize) -> Self {
-        Self { most_requests, receivers: BTreeSet::new(), waiting: BTreeMap::new(), sent: BTreeMap::new() }
-    }
-
-    pub fn handle_view(&mut self, view: &View) {
-        let receivers = view.members().filter(|member| member.metadata.level >= level::BATCHES);
-        self.receivers = receivers.map(|member| member.id).collect();
+        Self { most_requests, waiting: BTreeMap::new(), sent: BTreeMap::new() }
     }
 
     /// Keeps a request for [`Batches::poll`], or returns it if it has to leave alone.
     pub fn add(&mut self, now: Instant, transmit: Transmit) -> Option<Output> {
         let Transmit { to, ref request, deadline, .. } = transmit;
         let route = Route { to, writes: !request.only_reads(), deadline: deadline - now };
-        if self.most_requests <= 1 || !request.is_batchable() || !self.receivers.contains(&to) {
+        if self.most_requests <= 1 || !request.is_batchable() {
             return Some(alone(route, transmit));
         }
         self.waiting.entry(route).or_default().push_back(transmit);
@@ -136,8 +127,6 @@ pub(super) fn answer<E>(
 #[cfg(test)]
 mod tests {
     use kepler_catalog::message::{MAX_BATCH, Push, ReadRequest};
-    use kepler_testkit::samples::member;
-    use kepler_types::view::State;
     use kepler_types::wire::Message as _;
 
     use super::*;
@@ -152,18 +141,14 @@ mod tests {
     }
 
     fn batches() -> Batches {
-        let mut old = member("old", State::Alive);
-        old.metadata.level = level::BATCHES - 1;
-        let mut batches = Batches::new(MAX_BATCH);
-        batches.handle_view(&View::without_ring([old, member("new", State::Alive)]));
-        batches
+        Batches::new(MAX_BATCH)
     }
 
     /// The number of requests in each message that these leave in.
-    fn sizes(batches: &mut Batches, to: &str, requests: Vec<catalog::Request>) -> Vec<usize> {
+    fn sizes(batches: &mut Batches, requests: Vec<catalog::Request>) -> Vec<usize> {
         let mut outputs = Vec::new();
         for (id, request) in (0..).zip(requests) {
-            let transmit = Transmit { to: to.parse().unwrap(), id, request, deadline: Instant::ZERO };
+            let transmit = Transmit { to: "b".parse().unwrap(), id, request, deadline: Instant::ZERO };
             outputs.extend(batches.add(Instant::ZERO, transmit));
         }
         outputs.extend(std::iter::from_fn(|| batches.poll()));
@@ -177,9 +162,9 @@ mod tests {
 
     #[test]
     fn a_batch_is_limited_in_requests_and_in_bytes() {
-        assert_eq!(sizes(&mut batches(), "new", vec![read("a"); MAX_BATCH + 2]), [MAX_BATCH, 2]);
+        assert_eq!(sizes(&mut batches(), vec![read("a"); MAX_BATCH + 2]), [MAX_BATCH, 2]);
         let long = read(&["n".repeat(250).as_str(); 4].join("/"));
-        assert_eq!(sizes(&mut batches(), "new", vec![long; 100]), [60, 40]);
+        assert_eq!(sizes(&mut batches(), vec![long; 100]), [60, 40]);
         assert!(
             Request::from_bytes(&Request::Batch(vec![read("a"); MAX_BATCH + 1], None).to_bytes()).is_err()
         );
@@ -193,18 +178,17 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_gets_single_requests_and_reads_do_not_wait_for_writes() {
+    fn reads_do_not_wait_for_writes() {
         let push = catalog::Request::Push(Push { roster: None, versions: vec![] });
         let mixed = vec![read("a"), push, read("b")];
-        assert_eq!(sizes(&mut batches(), "old", mixed.clone()), [1, 1, 1]);
-        assert_eq!(sizes(&mut batches(), "new", mixed), [2, 1]);
+        assert_eq!(sizes(&mut batches(), mixed), [2, 1]);
     }
 
     #[test]
     fn requests_whose_answers_do_not_fit_count_as_lost() {
         for (bytes, answered) in [(1, 3), (ANSWER_BYTES / 3, 2), (ANSWER_BYTES, 1)] {
             let mut batches = batches();
-            sizes(&mut batches, "new", vec![read("a"); 3]);
+            sizes(&mut batches, vec![read("a"); 3]);
             let large = catalog::Response::Invalid("x".repeat(bytes));
             let results = batches.split(0, answer(vec![read("a"); 3], |_| Ok(large.clone())));
             let outcomes: Vec<_> = results.iter().map(|(id, result)| (*id, result.is_ok())).collect();

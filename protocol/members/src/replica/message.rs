@@ -187,7 +187,7 @@ pub enum Request {
     /// About the roster.
     #[n(1)]
     Council(#[n(0)] roster::message::Request, #[n(1)] Option<Mark>),
-    /// About a page of names: at most [`MAX_BATCH`] requests. Since [`BATCHES`](kepler_types::level::BATCHES).
+    /// About a page of names: at most [`MAX_BATCH`] requests.
     #[n(2)]
     Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Request>, #[n(1)] Option<Mark>),
 }

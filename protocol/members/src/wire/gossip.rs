@@ -217,7 +217,7 @@ pub struct Packet {
     /// The low bits of the sender's incarnation. A receiver that knows another one has missed a broadcast.
     #[cbor(n(7), default)]
     pub latest: u16,
-    /// The member that forwards this datagram to its receiver; since [`RELAYS`](kepler_types::level::RELAYS).
+    /// The member that forwards this datagram to its receiver.
     #[n(8)]
     pub via: Option<NodeId>,
 }

@@ -34,15 +34,14 @@ pub struct Statement {
     /// Its addresses, key and other metadata.
     #[n(3)]
     pub metadata: Metadata,
-    /// When it stopped on request, by its own clock; from [`CLEAN_STOPS`](kepler_types::level::CLEAN_STOPS) on. A node that
+    /// When it stopped on request, by its own clock. A node that
     /// stops because of a failure leaves it out.
     #[n(4)]
     pub stopped_at: Option<UnixMillis>,
-    /// The address with which it would answer for the cluster's local name; from
-    /// [`LOCAL_NAMES`](kepler_types::level::LOCAL_NAMES) on.
+    /// The address with which it would answer for the cluster's local name.
     #[n(5)]
     pub name_offer: Option<Ipv4Addr>,
-    /// Its verdict on itself; from [`FITNESS`](kepler_types::level::FITNESS) on.
+    /// Its verdict on itself.
     #[n(6)]
     #[cbor(default, skip_if = "Fitness::is_fit")]
     pub fitness: Fitness,

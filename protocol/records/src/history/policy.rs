@@ -77,7 +77,7 @@ impl Record for Policy {
 
 impl Cbor for Policy {}
 
-/// The last eviction in the whole store. It is written only while a member would ignore a [`FolderEviction`].
+/// The last eviction in the whole store. Only earlier releases have stored this record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Eviction {

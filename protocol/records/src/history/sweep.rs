@@ -73,8 +73,6 @@ pub enum Pass {
 pub struct Conditions {
     /// The time that it believes. The pass stops if the clocks get ahead of that.
     pub believed: Option<ClockReading>,
-    /// Whether a member may be below [`FOLDER_EVICTIONS`](kepler_types::level::FOLDER_EVICTIONS).
-    pub has_old_member: bool,
     /// [`Pass::Evict`] ends nothing unless the policies allow it to end this many bytes.
     pub least_evictable: u64,
 }

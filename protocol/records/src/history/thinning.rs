@@ -86,7 +86,7 @@ pub enum Cause {
 
 /// An extra restore point, which makes a restore undoable. Thinning needs only its key.
 ///
-/// The fields tell the restore's writes from a mass deletion. Releases before 0.6 neither write nor read them.
+/// The fields tell the restore's writes from a mass deletion. Older stored records lack them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestorePoint {
     /// The caller that restores.

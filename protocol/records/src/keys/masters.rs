@@ -36,7 +36,7 @@ impl MasterSecrets {
         Self { generation: generation + 1, is_resetting: true, ..Self::new(drawn) }
     }
 
-    /// Until the first reset, this is the bare secret that every release reads.
+    /// Until the first reset, this is the bare secret.
     pub fn to_bytes(&self) -> Vec<u8> {
         if self.generation == 0 { self.current.to_vec() } else { kepler_types::record::to_cbor(self) }
     }

@@ -270,7 +270,7 @@ mod tests {
         let (old, aside, new) = (file("a", 1), file("b", 2), file("a", 3));
         let save = begin(&old, &aside).unwrap();
         let saves = EditorSaves::default().with(save.clone());
-        let moved = Moved { name: aside.name.clone(), dot: aside.dot, tickets: BTreeMap::new() };
+        let moved = Moved::new(aside.name.clone(), aside.dot);
         let tombstone = Version { content: None, moved: Some(Box::new(moved)), ..file("a", 4) };
         for (now, counts) in [(after(59_999), true), (after(60_000), false), (UnixMillis(0), false)] {
             assert_eq!(saves.recent(now).count(), usize::from(counts), "{now}");

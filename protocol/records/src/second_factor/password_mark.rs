@@ -1,8 +1,7 @@
 //! Marks the password of a user who has a [`SecondFactorRecord`](super::SecondFactorRecord).
 //!
-//! The roster admits no release without second factors, but a member can be started with one, and one can restore a backup.
-//! Such a release would accept the password alone. The mark is the lowest bit of the memory cost, which every release has
-//! left clear. Argon2 hashes its costs too, so no password matches for a release that does not remove the mark first.
+//! A marked password never signs in alone, also if the record is lost. The mark is the lowest bit of the memory cost, which is
+//! otherwise clear. Argon2 hashes its costs too, so no password matches unless the mark is removed first.
 
 use kepler_types::access::PasswordHash;
 

@@ -14,7 +14,7 @@ use crate::time::UnixMillis;
 /// The most invitations that can be open at once.
 pub const MAX_OPEN: usize = 64;
 
-/// The claim of a revoked invitation. No machine has it, so earlier releases refuse the invitation as used.
+/// The claim of a revoked invitation. No machine has it.
 const REVOKED: &str = "";
 
 /// The claim of a used invitation that its machine may not repeat. It is no digest.

@@ -35,7 +35,7 @@ pub fn frame(message: &impl Encode<()>) -> Vec<u8> {
     with_length(&encode(message))
 }
 
-/// A request and an offer in one frame. An earlier release reads only the request.
+/// A request and an offer in one frame.
 pub fn frame_with_offer(request: &Request, offer: Option<&Offer>) -> Vec<u8> {
     with_length(&[encode(request), encode(&offer)].concat())
 }

@@ -47,14 +47,12 @@ impl Node {
         for &(node, request) in requests {
             if node != self.seat.id && request == Request::Store(None) {
                 let responsiveness = self.with_cluster(now, |cluster| cluster.responsiveness(node));
-                let level = self.setup.level;
                 targets.push(Target {
                     node,
                     link,
                     is_relayed: false,
                     is_on_same_machine: false,
                     responsiveness,
-                    level,
                 });
             }
         }

@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use kepler_types::level;
-use kepler_types::level::Level;
-
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     /// `REPLICATION_FACTOR`.
@@ -39,8 +36,6 @@ pub struct Setup {
     /// Whether a quarter of the uploads are refused as too large. Their pieces are discarded at once, as are those of uploads
     /// that could not be placed.
     pub refusals: bool,
-    /// The format level that the nodes announce.
-    pub level: Level,
     /// Each node offers 1 to so many GiB, drawn evenly on a logarithmic scale.
     pub largest_gib: u32,
     /// The pieces that fit on each node, in place of `largest_gib`. A node without an entry is never full by itself.
@@ -74,7 +69,6 @@ impl Default for Setup {
             queue: true,
             slow_uploads: false,
             refusals: false,
-            level: level::CURRENT,
             largest_gib: 1,
             disks: &[],
             pages: false,

@@ -110,7 +110,7 @@ impl Node {
                 clock_unset: None,
                 capacity,
                 version: String::new(),
-                level: setup.level,
+                level: kepler_types::level::CURRENT,
                 host: None,
                 relays: Vec::new(),
                 local: None,

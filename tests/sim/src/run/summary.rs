@@ -265,7 +265,7 @@ impl Run<Node> {
         let standing = node.ready();
         let reports = health::members(roster, &states).into_iter().map(|id| self.report_of(id, place));
         let (nodes, mut conditions) = NodeReport::split(reports);
-        conditions.iter_mut().for_each(|(id, condition)| condition.fitness = view.fitness(id));
+        conditions.iter_mut().for_each(|(id, condition)| condition.add_gossip(id, view));
         let facts = Facts {
             roster,
             states: &states,

@@ -10,8 +10,7 @@ use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
 use kepler_testkit::effort::{Seeds, seeds, with_seeds};
-use kepler_types::level::DATED_TIES;
-use kepler_types::planted::Bug;
+use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
 use crate::search::found;
@@ -163,11 +162,12 @@ fn every_promise_holds_where_three_members_shrink_to_two() {
 /// Below [`DATED_TIES`] ties go by node id, so no clock may decide anything.
 #[test]
 fn wall_clocks_decide_nothing_but_ties() {
+    let _undated = Bugs::from([Bug::UndatedVersions]).plant();
     for seed in seeds(4, 1) {
         let of = |clocks| {
             let mut options = Options { clocks, ..Options::new(seed) };
             options.chaos = Duration::from_secs(40);
-            run(&Plan::new(options), Setup { level: DATED_TIES - 1, ..Setup::default() })
+            run(&Plan::new(options), Setup::default())
         };
         let one = of(1);
         for clocks in 2..=full_or(20, 6) {

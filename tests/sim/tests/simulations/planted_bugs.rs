@@ -14,7 +14,6 @@ use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
 use kepler_testkit::effort::{find_seed, seeds};
-use kepler_types::level::DATED_TIES;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
@@ -231,10 +230,14 @@ fn a_move_of_what_a_node_remembers_is_found() {
 #[test]
 fn a_stamp_from_the_wall_clock_is_found() {
     let ends_alike = |seed, planted| {
-        let bugs = if planted { Bugs::from([Bug::WallClockStamp]) } else { Bugs::default() };
+        // Ties between undated versions go by node id, so no clock may decide anything.
+        let bugs = if planted {
+            Bugs::from([Bug::UndatedVersions, Bug::WallClockStamp])
+        } else {
+            Bugs::from([Bug::UndatedVersions])
+        };
         let _planted = bugs.plant();
-        // Below this level ties go by node id, so no clock may decide anything.
-        let setup = Setup { level: DATED_TIES - 1, ..Setup::default() };
+        let setup = Setup::default();
         let of = |clocks| {
             let report = run(&Plan::new(Options { clocks, ..crowded(seed) }), setup);
             (report.state, report.trace)

@@ -133,7 +133,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
     holds_on(&[5], Records::Renames);
 }
 
-/// The members send tombstones alone, as earlier releases do, so that the moved files are awaited.
+/// The members send tombstones alone, so that the moved files are awaited.
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
     let run = runner(Records::Renames, 5);

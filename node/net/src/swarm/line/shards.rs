@@ -1,4 +1,4 @@
-//! The services of a line that concern shards, since [`CODING`](kepler_types::level::CODING).
+//! The services of a line that concern shards.
 //!
 //! Both are answered with a big-endian 32-bit mask for each chunk. Bit 0 stands for a whole copy, and the following bits for
 //! the shards of 2+1, 4+2 and 8+3 by index.

@@ -84,17 +84,6 @@ fn no_offer_on_a_line_harms_a_node_or_stores_other_bytes() {
 }
 
 #[tokio::test]
-async fn a_line_answers_for_each_referred_chunk_up_to_its_limit() {
-    let (server, _) = server();
-    let id = ChunkId::of(kepler_types::chunk::Codec::Raw, b"kepler");
-    let dot = "a.0000000000000001.1".parse().expect("a dot");
-    let body = |ids: usize| Question::refer(vec![id; ids], dot).tail;
-    assert_eq!(refer(&body(LINE_IDS), &server).await, Ok(vec![0; LINE_IDS].into()));
-    assert_eq!(refer(&body(LINE_IDS + 1), &server).await, Err(Refusal::TooLarge));
-    assert_eq!(refer(&body(1)[1..], &server).await, Err(Refusal::Malformed));
-}
-
-#[tokio::test]
 async fn a_page_of_references_is_written_as_recorded_and_answered_up_to_its_limit() {
     let (server, _) = server();
     let id = ChunkId::of(kepler_types::chunk::Codec::Raw, b"kepler");

@@ -1,4 +1,4 @@
-//! The multiplexer against itself, against the `yamux` crate of earlier releases, and against frames written by hand.
+//! The multiplexer against itself, against the `yamux` crate, and against frames written by hand.
 
 mod hostile;
 
@@ -313,7 +313,7 @@ async fn both_implementations_send_the_expected_bytes_before_any_is_read() {
     }
 }
 
-/// Earlier releases open no further stream while 256 are not acknowledged.
+/// The `yamux` crate opens no further stream while 256 are not acknowledged.
 #[test]
 fn the_first_frame_acknowledges_a_stream_of_the_peer() {
     let (ours, mut theirs) = pipe(100);

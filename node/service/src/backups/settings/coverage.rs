@@ -15,10 +15,7 @@ enum Coverage {
 const RECORDS: &[(Coverage, &[&str])] = &[
     // In the settings. The keys of links are left out, because they are bound to versions.
     (BackedUp, &["User", "Key", "RestoredSecret", "KeyAlias", "QuotaLimit", "Policy", "Bucket", "Lifecycle"]),
-    (
-        BackedUp,
-        &["LoginSecrets", "SecondFactorRecord", "SecondFactorUse", "ProviderRecord", "ConnectionRecord"],
-    ),
+    (BackedUp, &["LoginSecrets", "SecondFactorRecord", "ProviderRecord", "ConnectionRecord"]),
     // As the grants of its members, which a restore binds to the new markers.
     (BackedUp, &["SharedFolder"]),
     // In the attributes of its file.

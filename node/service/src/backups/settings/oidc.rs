@@ -1,4 +1,4 @@
-//! The OpenID Connect provider and the users' connections in a backup. An earlier release ignores them.
+//! The OpenID Connect provider and the users' connections in a backup.
 
 use std::collections::BTreeMap;
 

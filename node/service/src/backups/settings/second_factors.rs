@@ -1,4 +1,4 @@
-//! Second factors in a backup. An earlier release ignores them, and accepts none of their users' [marked](password_mark) passwords.
+//! Second factors in a backup.
 
 use std::collections::BTreeMap;
 

@@ -11,11 +11,10 @@ use kepler_net::swarm::{self, PeerError, Refusal};
 use kepler_replication::Handles;
 use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::Grade;
-use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::{Dot, Version};
-use kepler_types::view::View;
+use kepler_types::view::{Member, View};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use tokio::sync::watch;
@@ -77,10 +76,8 @@ impl RemoteRenderers {
         let view = self.view.borrow();
         let mut nodes = view.ring().owners(root.key(), view.members().count());
         nodes.retain(|node| {
-            let understands = view.member(node).is_some_and(|member| {
-                member.state.is_reachable() && member.metadata.level >= level::REMOTE_THUMBNAILS
-            });
-            *node != self.me && understands && view.fitness(node).grade() != Grade::Unfit
+            let may_connect = view.member(node).is_some_and(Member::may_connect);
+            *node != self.me && may_connect && view.fitness(node).grade() != Grade::Unfit
         });
         nodes.truncate(MAX_ASKED);
         nodes

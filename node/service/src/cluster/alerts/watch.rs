@@ -18,8 +18,8 @@ use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::health::SelfDoubt;
 use kepler_offsite::webhook;
 use kepler_offsite::webhook::DeliveryFailure;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
+use kepler_types::view::Member;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
@@ -41,7 +41,7 @@ struct WatchedAlert {
     info: AlertInfo,
     url: String,
     watcher: Watcher,
-    /// Whether an earlier release's record of the status exists.
+    /// Whether an [`AnnouncedStatus`] is stored.
     has_status: bool,
     /// The message that is being sent. It has a task of its own, so that a silent receiver delays no other alert.
     delivery: Option<AbortOnDropHandle<Result<Message, DeliveryFailure>>>,
@@ -53,15 +53,11 @@ impl Alerts {
         Watch { alerts: self, watched: BTreeMap::new(), doubt: SelfDoubt::default(), deletions: Vec::new() }
     }
 
-    /// The members that watch health. Members of an earlier release take turns among themselves.
+    /// The members that watch health.
     fn watchers(&self) -> Vec<NodeId> {
         let view = self.handles.view.borrow().clone();
-        let can_watch = |node: &NodeId| {
-            *node == self.handles.me
-                || view
-                    .member(node)
-                    .is_some_and(|it| it.state.is_reachable() && it.metadata.level >= level::PROBLEMS)
-        };
+        let can_watch =
+            |node: &NodeId| *node == self.handles.me || view.member(node).is_some_and(Member::may_connect);
         self.names.voters().into_iter().filter(can_watch).take(WATCHERS).collect()
     }
 }
@@ -251,11 +247,7 @@ impl WatchedAlert {
         for notice in self.watcher.garbage(wall_clock()) {
             alerts.records.delete::<Notice>(&Notice::key(id, notice)).await?;
         }
-        // A member of an earlier release would repeat its message if the record were gone.
-        if self.has_status
-            && self.watcher.has_delivered()
-            && alerts.names.requires(level::PROBLEMS).await.is_ok()
-        {
+        if self.has_status && self.watcher.has_delivered() {
             alerts.records.delete::<AnnouncedStatus>(id).await?;
         }
         Ok(())

@@ -14,7 +14,6 @@ use kepler_records::second_factor::SecondFactorRecord;
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{DeletedFolders, Person};
 use kepler_types::access::{CallerId, KeyId, KeyKind, Right, User, UserName};
-use kepler_types::level;
 use kepler_types::name::Name;
 use tracing::{info, warn};
 
@@ -61,7 +60,6 @@ impl Accounts {
             kept: None,
         };
         user.check().map_err(WriteError::from)?;
-        self.names.requires(level::USERS).await?;
         self.users.user(&user.name).await?.map_or(Ok(user), |other| Err(taken(&other.name)))
     }
 

@@ -10,10 +10,10 @@ use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_store::Store;
-use kepler_types::access::{CallerId, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right};
+use kepler_types::access::{CallerId, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner};
 use kepler_types::key_records::{RestoredSecret, Revocation};
+use kepler_types::record;
 use kepler_types::time::UnixMillis;
-use kepler_types::{level, record};
 use tracing::info;
 
 use super::authenticator::Authenticator;
@@ -102,8 +102,6 @@ impl KeyIssuer {
         key.check()?;
         if let Some(owner) = key.owner.as_ref().filter(|owner| !owner.is_device) {
             self.make_room(owner).await?;
-        } else if key.grants.iter().any(|grant| grant.right == Right::Share) {
-            self.names.requires(level::USERS).await?;
         }
         Ok(key)
     }

@@ -7,8 +7,7 @@
 //! [`kepler_records::rights`] decides whether a link has ended. The sweep only records, as a revocation, that it has lost
 //! its target.
 //!
-//! Links of earlier releases are unbound, and so are those made while such a release is a member. They work by name on all
-//! nodes alike, and are bound once the last member is upgraded.
+//! A stored link of an earlier release may be unbound. It works by name until its first use or a chore binds it.
 
 mod ended_links;
 
@@ -25,10 +24,9 @@ use kepler_records::keys::{EditorSave, EditorSaves, LinkSelection, bind_link};
 use kepler_records::rights::{Credential, Ended, Facts, rights};
 use kepler_records::sharing::person::rights_on;
 use kepler_types::access::{Key, KeyId, KeyKind, Right};
-use kepler_types::key_records::{FileTracking, Revocation};
-use kepler_types::level;
+use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
-use kepler_types::record::{EncodedRecord, Singleton};
+use kepler_types::record::EncodedRecord;
 use tracing::{debug, info};
 
 use super::key_records::KeyRecords;
@@ -53,7 +51,6 @@ pub(crate) struct Links {
 impl Links {
     /// The present identities of the `names` of a new selection, which must exist.
     pub(super) async fn select(&self, names: BTreeSet<Name>) -> Result<LinkSelection, WriteError> {
-        self.names.requires(level::SHARING).await?;
         self.key_records.track_files().await?;
         let items = stream::iter(names).map(|name| async move {
             match self.identify(&name).await? {
@@ -82,7 +79,7 @@ impl Links {
 
     /// Binds a link to those of its unbound targets that exist, or are folders that `may_make` allows.
     async fn bind(&self, key: &mut Key, may_make: impl Fn(&Name) -> bool) -> Result<(), WriteError> {
-        if !key.needs_binding() || !self.can_bind().await? {
+        if !key.needs_binding() {
             return Ok(());
         }
         self.key_records.track_files().await?;
@@ -110,9 +107,9 @@ impl Links {
         })
     }
 
-    /// Binds the links of earlier releases as soon as the cluster is upgraded. It does nothing once it has bound them all.
+    /// Binds the stored links of earlier releases. It does nothing once it has bound them all.
     pub(crate) async fn bind_old_links(&self) -> Result<(), WriteError> {
-        if self.has_bound_links.load(Ordering::Relaxed) || !self.can_bind().await? {
+        if self.has_bound_links.load(Ordering::Relaxed) {
             return Ok(());
         }
         let mut result = Ok(());
@@ -196,7 +193,7 @@ impl Links {
     /// A missing folder is made if the link has one of the rights `makes_folder` on it.
     async fn try_bind_stored(&self, id: &KeyId, makes_folder: &[Right]) -> Result<(), WriteError> {
         let here = self.records.get_local::<Key>(id).await?;
-        if here.is_some_and(|stored| !stored.value.needs_binding()) || !self.can_bind().await? {
+        if here.is_some_and(|stored| !stored.value.needs_binding()) {
             return Ok(());
         }
         let Some(stored) = self.records.get::<Key>(id).await? else { return Ok(()) };
@@ -223,13 +220,6 @@ impl Links {
         self.records.put(id, &Revocation, Durability::Quorum).await?;
         self.known.forget(id);
         Ok(())
-    }
-
-    /// Whether every member keeps the identity of files.
-    async fn can_bind(&self) -> Result<bool, ReadError> {
-        Ok(self.names.requires(level::FILE_IDENTITY).await.is_ok()
-            || self.names.keeps_history().await?
-            || self.records.get_local::<FileTracking>(&Singleton).await?.is_some())
     }
 
     /// The identity of a file or folder, if it exists. A folder that is only a prefix of names gets a marker.

@@ -7,7 +7,7 @@ use kepler_offsite::oidc::{DiscoveredProvider, IssuerUrl, ProviderFailure};
 use kepler_records::oidc::{Connection, ConnectionRecord, Provider, ProviderRecord};
 use kepler_types::access::{KeyId, User};
 use kepler_types::record::Singleton;
-use kepler_types::{level, typed};
+use kepler_types::typed;
 use tracing::info;
 
 use super::secrets::Secrets;
@@ -67,7 +67,6 @@ impl OidcSettings {
         let issuer = IssuerUrl::parse(&new.issuer).map_err(AdminError::Invalid)?;
         let client_id = check_credential("client id", typed::value(&new.client_id))?;
         let client_secret = check_credential("client secret", new.client_secret.trim())?;
-        self.names.requires(level::OIDC).await?;
 
         let failed = |failure: ProviderFailure| AdminError::Target(failure.to_string());
         let discovered = DiscoveredProvider::discover(&issuer).await.map_err(failed)?;
@@ -89,7 +88,6 @@ impl OidcSettings {
         client_id: &str,
         client_secret: &str,
     ) -> Result<(), WriteError> {
-        self.names.requires(level::OIDC).await?;
         let record = ProviderRecord(Some(self.draft(issuer, client_id, client_secret).await?));
         let create = move |stored: Option<ProviderRecord>| stored.is_none().then(|| record.clone());
         self.procedures.change(Singleton, create).await.map(drop)

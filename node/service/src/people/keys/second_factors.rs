@@ -11,9 +11,7 @@ use kepler_records::second_factor::{
     SecondFactorRecord, Seed, password_mark, recovery_code, spend_code,
 };
 use kepler_types::access::{KeyId, User, UserName};
-use kepler_types::key_records::SecondFactorUse;
-use kepler_types::level;
-use kepler_types::record::{Singleton, StoredRecord};
+use kepler_types::record::StoredRecord;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use tracing::{info, warn};
@@ -74,7 +72,6 @@ impl SecondFactors {
     }
 
     pub(crate) async fn draw_seed(&self, name: &UserName) -> Result<api::SecondFactorSeed, WriteError> {
-        self.names.requires(level::SECOND_FACTOR).await?;
         Ok(Seed(random::bytes()?).for_app(name))
     }
 
@@ -150,20 +147,17 @@ impl SecondFactors {
         Ok(())
     }
 
-    /// Stores a user's record unless they have one, and shuts out the releases that would ignore it.
+    /// Stores a user's record unless they have one, marks their password, and ends their welcome code.
     pub(crate) async fn create_factor_record(
         &self,
         user: &User,
         record: SecondFactorRecord,
     ) -> Result<(), WriteError> {
-        self.names.requires(level::SECOND_FACTOR).await?;
-        self.records.put(&Singleton, &SecondFactorUse, Durability::Quorum).await?;
         let create = move |stored: Option<SecondFactorRecord>| stored.or_else(|| Some(record.clone()));
         self.procedures.change(user.id.clone(), create).await?;
         let id = user.id.clone();
         let mark = move |user: User| {
             let password = user.password.map(password_mark::add);
-            // An earlier release would accept an open welcome code.
             (user.id == id).then_some(User { password, welcome: None, ..user })
         };
         self.users.update_user(&user.name, mark).await.map(drop)

@@ -15,13 +15,12 @@ use tracing::info;
 
 use super::crypto::{self, Secret, open_masters, seal_masters};
 use super::known::KnownKeys;
-use crate::storage::{Names, Procedures, Records, Responder};
+use crate::storage::{Procedures, Records, Responder};
 use crate::{AdminError, ReadError, WriteError, random};
 
 /// The master secret, and the secrets that it encrypts.
 pub struct Secrets {
     pub(super) store: Store,
-    pub(super) names: Arc<Names>,
     pub(super) records: Records,
     pub(super) procedures: Arc<Procedures>,
     pub(super) responder: Arc<Responder>,

@@ -3,17 +3,13 @@
 use std::time::Duration;
 
 use kepler_types::identity::DatabaseId;
-use kepler_types::key_records::SecondFactorUse;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
-use kepler_types::record::{self, Singleton};
 
 use super::held::{ACCEPTOR, CurrentRoster};
 use super::propose::REPEAT_WITHIN;
 use super::requests::{Kind, PendingRequest};
 use super::{Council, Event, Peer};
-use crate::identity::tracks_files;
 use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Response};
 use crate::roster::paxos::{Acceptor, Ballot};
 use crate::roster::{Change, DecidedRoster, Entry, Phase, Reason, Roster};
@@ -57,17 +53,7 @@ impl Council {
                 is_unproved: (!self.proof.proved).then_some(true),
             }),
             Question::Join { entry, replication_factor, ring_version } => {
-                let is_in_use = self.has_default_history() || tracks_files(storage)?;
-                let required = match self.roster().and_then(|roster| roster.redundancy) {
-                    _ if uses_second_factors(storage)? => level::SECOND_FACTOR,
-                    _ if self.roster().is_some_and(|roster| roster.arrangement.is_in_use()) => {
-                        level::ARRANGEMENT
-                    }
-                    Some(_) => level::CODING,
-                    None if is_in_use => level::FILE_IDENTITY,
-                    None => level::REQUIRED,
-                };
-                Ok(self.answer_join(from, entry, replication_factor, ring_version, required))
+                Ok(self.answer_join(from, entry, replication_factor, ring_version))
             }
             Question::Learn => Ok(match &self.held {
                 Some(held) if held.phase() > Phase::from_wire(request.number) => learned(held),
@@ -105,14 +91,7 @@ impl Council {
         }
     }
 
-    fn answer_join(
-        &mut self,
-        from: Peer,
-        entry: Entry,
-        replication_factor: u8,
-        ring_version: u32,
-        required: level::Level,
-    ) -> Answer {
+    fn answer_join(&mut self, from: Peer, entry: Entry, replication_factor: u8, ring_version: u32) -> Answer {
         let Some(held) = &self.held else {
             return Answer::later("this node is not admitted itself");
         };
@@ -134,26 +113,12 @@ impl Council {
         if held.roster().members.get(&from.node) == Some(&entry) {
             return learned(held);
         }
-        // A format that all members understand may be in use already, so the cluster's level must not drop.
-        let theirs = self.presence.level(&from.node, &from.key);
-        if theirs.is_some_and(|theirs| theirs < required) {
-            return Answer::refused(
-                "its version is older than this member's: upgrade it to the same or a newer version",
-            );
-        }
         if let Err(why) = self.standing() {
             return Answer::later(why);
         }
         let change = Change::member(from.node, Some(entry), Reason::Admitted);
-        let roster = held.roster();
-        if let Err(why) = self.presence.judge_member(self.now, roster, &change) {
+        if let Err(why) = self.judge(&change) {
             return Answer::refused(why);
-        }
-        let is_arranged = !roster.arrangement.is_default() || roster.sole_holder().is_some();
-        let needs_known_level =
-            roster.redundancy.is_some() || is_arranged || required >= level::SECOND_FACTOR;
-        if theirs.is_none() && needs_known_level {
-            return Answer::later("gossip has not shown which release it runs yet");
         }
         self.queue_change(change, Duration::ZERO, REPEAT_WITHIN);
         Answer::later(self.floor_advice().unwrap_or_else(|| "the members are voting on it".to_owned()))
@@ -413,9 +378,4 @@ impl Council {
 /// The current roster, with its floor if known.
 fn learned(held: &CurrentRoster) -> Answer {
     Answer::Learned { decided: held.decided.clone(), floor: held.floor.known.clone() }
-}
-
-fn uses_second_factors(storage: &dyn Storage) -> Result<bool> {
-    let name = record::name_of::<SecondFactorUse>(&Singleton).expect("its prefix is a name");
-    Ok(!storage.survivors(&name)?.is_empty())
 }

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_types::backoff::Backoff;
-use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
@@ -22,7 +21,7 @@ use super::requests::Kind;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
 use crate::roster::recoding::{self, Goal};
-use crate::roster::{Arrangement, Change, DecidedRoster, Reason, Roster};
+use crate::roster::{Arrangement, Change, DecidedRoster, Entry, Reason, Roster};
 use crate::storage::{Result, Storage};
 
 /// The most changes waiting to be proposed.
@@ -220,12 +219,7 @@ impl Council {
         let Some(want) = self.proposing.next(roster, self.now) else { return Ok(()) };
         let base = roster.number;
         let mut change = want.change.clone();
-        // An earlier release passes the check above only if the arrangement is not in use. Fitting ends when it joins.
-        let arrangement = if presence.admits_below(&change, level::ARRANGEMENT) {
-            Arrangement::default()
-        } else {
-            self.proposing.arrangement(roster, &change)
-        };
+        let arrangement = self.proposing.arrangement(roster, &change);
         change.arrangement = (arrangement != roster.arrangement).then_some(arrangement);
         let members = roster.members.keys().copied().collect();
         self.begin_base(base);
@@ -346,9 +340,8 @@ impl Council {
             return Ok(Err(OperatorRefused::NotReady(why)));
         }
         let roster = self.roster().expect("a node with standing has a roster");
-        let change = recoding::change_by(roster, self.config.node, goal, &|node, key| {
-            self.presence.announced(node, key)
-        });
+        let is_departing = |node: &NodeId, entry: &Entry| self.presence.resigns(node, entry);
+        let change = recoding::change_by(roster, self.config.node, goal, is_departing);
         match change {
             Ok(Some(change)) => self.queue_change(change, Duration::ZERO, RECODE_TRIES),
             Ok(None) => {

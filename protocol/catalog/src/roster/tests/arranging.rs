@@ -1,7 +1,5 @@
 //! Changing the copies, the voters and the tokens.
 
-use kepler_types::level;
-
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
 use crate::roster::council::{Bootstrap, OperatorRefused};
@@ -18,9 +16,8 @@ fn roster(world: &World) -> &Roster {
     world.council(0).roster().unwrap()
 }
 
-fn join(world: &mut World, level: level::Level, capacity: u64) -> usize {
+fn join(world: &mut World, capacity: u64) -> usize {
     let newcomer = world.add(Bootstrap::Join);
-    world.nodes[newcomer].level = level;
     world.nodes[newcomer].capacity = capacity;
     world.start(newcomer);
     world.run(MINUTE / 6);
@@ -56,41 +53,17 @@ fn voters_follow_the_redundancy_and_never_become_fewer() {
 }
 
 #[test]
-fn an_upgraded_cluster_keeps_its_ring_until_it_is_told_to_fit_it() {
-    let mut world = cluster(2, 2);
-    let older = join(&mut world, level::ARRANGEMENT - 1, 1 << 40);
-    join(&mut world, level::CURRENT, 1 << 30);
-    let fit = Goal { fit: true, ..scheme("2+1") };
-    for goal in [fit, Goal::copies(2)] {
-        assert!(ask(&mut world, goal).unwrap_err().to_string().contains("upgrade every member"));
-    }
-    ask(&mut world, scheme("2+1")).unwrap();
-
-    world.crash(older);
-    world.nodes[older].level = level::CURRENT;
-    world.start(older);
-    join(&mut world, level::CURRENT, 1 << 42);
-    ask(&mut world, scheme("2+1")).unwrap();
-    assert!(world.settled(&all(5)) && roster(&world).arrangement.is_default());
-
-    ask(&mut world, fit).unwrap();
-    assert!(roster(&world).is_witness(&id(3)));
-    let refused = join(&mut world, level::ARRANGEMENT - 1, 1 << 40);
-    assert!(world.council(refused).standing().unwrap_err().contains("upgrade it"));
-}
-
-#[test]
 fn a_silent_member_stays_if_only_small_ones_could_take_its_copies() {
     let mut world = cluster(3, 2);
     ask(&mut world, Goal::copies(2)).unwrap();
-    join(&mut world, level::CURRENT, 1 << 30);
+    join(&mut world, 1 << 30);
     assert_eq!(roster(&world).redundancy, None, "no shard can exist");
     world.crash(1);
     world.run(world.forget_after * 2);
-    join(&mut world, level::CURRENT, 1 << 37);
+    join(&mut world, 1 << 37);
     world.run(world.forget_after * 2);
     assert_eq!(roster(&world).members.len(), 4);
-    join(&mut world, level::CURRENT, 1 << 40);
+    join(&mut world, 1 << 40);
     world.run_until("the newcomer has taken its place", MINUTE, |w| w.settled(&[0, 2, 3, 4]));
 }
 

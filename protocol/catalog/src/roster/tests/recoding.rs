@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kepler_testkit::effort::{seeds, with_seeds};
 use kepler_types::identity::ClusterId;
-use kepler_types::level;
 use kepler_types::shard::{Redundancy, Scheme};
 
 use super::world::{World, id};
@@ -57,47 +55,14 @@ fn the_redundancy_outlasts_restarts_joins_and_removals() {
 }
 
 #[test]
-fn a_scheme_needs_enough_members_with_a_program_that_knows_it() {
-    let mut world = World::of(2, 3);
-    world.nodes[2].level = level::CODING - 1;
-    world.start_all();
-    world.run_until("all are admitted", MINUTE, |w| w.settled(&all(3)));
+fn a_scheme_needs_enough_members() {
+    let mut world = cluster(2, 3);
     let number = world.council(0).number();
     let refusal = |world: &mut World, to| recode(world, 0, to).unwrap_err().to_string();
     assert!(refusal(&mut world, Redundancy::Coded(Scheme::FourPlusTwo)).starts_with("4+2 needs 6 members"));
-    assert!(refusal(&mut world, CODED).starts_with(&format!("{} runs a release without", id(2))));
     assert_eq!(recode(&mut world, 0, Redundancy::Copies), Ok(()));
     world.run(RECODE_TRIES);
     assert_eq!((world.council(0).number(), redundancy(&world, 0)), (number, None));
-}
-
-#[test]
-fn a_cluster_that_was_ever_coded_admits_no_older_program() {
-    let mut world = coded_cluster(3, 3);
-    assert_eq!(recode(&mut world, 0, Redundancy::Copies), Ok(()));
-    await_redundancy(&mut world, &all(3), Redundancy::Copies);
-    let older = world.add(Bootstrap::Join);
-    world.nodes[older].level = level::CODING - 1;
-    world.start(older);
-    world.run_until("it is told why", MINUTE, |w| {
-        w.council(older).standing().is_err_and(|why| why.contains("upgrade it"))
-    });
-    assert!(world.settled(&all(3)));
-}
-
-#[test]
-fn an_older_newcomer_and_a_scheme_never_meet_in_one_roster() {
-    for (head_start, seed) in with_seeds([0, 2, 4, 8, 16, 38], seeds(4, 1)) {
-        let mut world = cluster(seed, 3);
-        let older = world.add(Bootstrap::Join);
-        world.nodes[older].level = level::CODING - 1;
-        world.start(older);
-        (0..head_start).for_each(|_| world.turn());
-        let _either_may_win = recode(&mut world, 1, CODED);
-        world.run(RECODE_TRIES / 4);
-        let roster = world.council(0).roster().unwrap();
-        assert_ne!(roster.members.contains_key(&id(older)), roster.redundancy.is_some(), "seed {seed}");
-    }
 }
 
 #[test]

@@ -11,7 +11,6 @@ use kepler_testkit::network::{Link, Network};
 use kepler_testkit::samples::metadata;
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level;
-use kepler_types::level::Level;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bugs;
@@ -159,8 +158,6 @@ pub struct Node {
     pub key: [u8; 32],
     pub replication_factor: u8,
     pub capacity: u64,
-    /// Its format level.
-    pub level: Level,
     pub left: bool,
     /// Counts starts, so that answers to an earlier start are lost.
     starts: u64,
@@ -224,7 +221,7 @@ pub struct World {
     writes: Vec<Write>,
     /// Of 100 meetings so many exchange what they have seen.
     pub exchange_rate: u8,
-    shown: BTreeMap<usize, Vec<(State, [u8; 32], Level)>>,
+    shown: BTreeMap<usize, Vec<(State, [u8; 32])>>,
 }
 
 const TICK: Duration = Duration::from_millis(40);
@@ -280,7 +277,6 @@ impl World {
             key: [index as u8 + 1; 32],
             replication_factor: 3,
             capacity: 1 << 40,
-            level: level::CURRENT,
             left: false,
             starts: 0,
             down_since: self.now(),
@@ -446,10 +442,10 @@ impl World {
                 id: id(other),
                 state,
                 incarnation: 1,
-                metadata: metadata(node.key, node.level),
+                metadata: metadata(node.key, level::CURRENT),
             });
         }
-        let states = members.iter().map(|m| (m.state, m.metadata.key, m.metadata.level)).collect();
+        let states = members.iter().map(|m| (m.state, m.metadata.key)).collect();
         if self.shown.get(&index) == Some(&states) {
             return;
         }

@@ -5,7 +5,7 @@ use kepler_testkit::samples;
 use kepler_types::fitness::Fitness;
 use kepler_types::level;
 use kepler_types::time::{Instant, UnixMillis};
-use kepler_types::view::Member;
+use kepler_types::view::{Member, Metadata};
 
 use super::*;
 
@@ -14,6 +14,8 @@ use super::*;
 struct Home {
     ailing: Option<(&'static str, Fitness)>,
     silent: &'static [&'static str],
+    /// The machines that run 0.5.0.
+    old: &'static [&'static str],
     /// Each machine with one that does not answer its pings.
     unreached: &'static [(&'static str, &'static str)],
 }
@@ -25,7 +27,11 @@ impl Home {
             id: *id,
             state: State::Alive,
             incarnation: 1,
-            metadata: samples::metadata(entry.key, level::CURRENT),
+            metadata: if self.old.contains(&id.as_str()) {
+                Metadata { version: "0.5.0".into(), ..samples::metadata(entry.key, 10) }
+            } else {
+                samples::metadata(entry.key, level::CURRENT)
+            },
         });
         View::new(1 << 30, members).with_fitness(self.ailing.map(|(node, it)| (id(node), it)))
     }
@@ -40,7 +46,7 @@ impl Home {
                 let unreached = self.unreached.iter().filter(|(from, _)| *from == node.as_str());
                 report.condition.unreached = unreached.map(|(_, to)| id(to)).collect();
             }
-            report.condition.fitness = view.fitness(node);
+            report.condition.add_gossip(node, &view);
             report
         }));
         let facts = Facts {
@@ -99,6 +105,21 @@ fn an_unfit_machine_is_named_with_its_cause_and_counts_as_absent() {
 }
 
 #[test]
+fn a_fenced_machine_is_named_with_its_version_and_no_network_is_blamed() {
+    let report = Home { old: &["n2"], silent: &["n2"], ..Home::default() }.report();
+    assert_eq!(report.summary.saving.text, "n2 needs an upgrade. Saving works.");
+    assert_eq!(remedies(&report), ["Upgrade KeplerFS on n2."]);
+    let [problem] = &report.health.problems[..] else { panic!("{:?}", report.health.problems) };
+    assert!(problem.text.starts_with("n2 runs KeplerFS 0.5.0, which is too old"), "{}", problem.text);
+
+    let report = Home { old: &["n1", "n2"], silent: &["n1", "n2"], ..Home::default() }.report();
+    assert_eq!(report.summary.saving.state, SavingState::Stopped);
+    assert_eq!(remedies(&report), ["Upgrade KeplerFS on n1.", "Upgrade KeplerFS on n2."]);
+    let mut advice = report.health.problems.iter().filter_map(|problem| problem.remedy.as_ref());
+    assert!(advice.all(|remedy| remedy.starts_with("Upgrade")), "{:?}", report.health.problems);
+}
+
+#[test]
 fn a_slow_network_is_named_and_causes_no_alert() {
     let report = Home { ailing: Some(("n2", Fitness::SlowLinks)), ..Home::default() }.report();
     assert_eq!(report.summary.saving.text, "n2's network is slow. Saving works.");
@@ -111,7 +132,8 @@ fn a_machine_with_bad_links_does_not_blame_the_others() {
     for (fitness, saving) in
         [(Fitness::CutOff, SavingState::Stopped), (Fitness::SlowLinks, SavingState::Limited)]
     {
-        let report = Home { ailing: Some(("n0", fitness)), silent: &["n1", "n2"], unreached: &[] }.report();
+        let report =
+            Home { ailing: Some(("n0", fitness)), silent: &["n1", "n2"], ..Home::default() }.report();
         let summary = &report.summary;
         assert_eq!((summary.files.state, summary.saving.state), (FilesState::Unknown, saving));
         let texts = [&summary.files.text, &summary.saving.text, &summary.room.text];
@@ -132,7 +154,7 @@ fn silent_members_whose_gossip_arrives_are_not_proposed_for_removal() {
 fn a_broken_link_is_named_once_by_both_its_ends() {
     for (home, ends) in [
         (Home { unreached: &[("n1", "n2"), ("n2", "n1")], ..Home::default() }, "n1 and n2"),
-        (Home { unreached: &[("n0", "n1")], silent: &["n1"], ailing: None }, "n0 and n1"),
+        (Home { unreached: &[("n0", "n1")], silent: &["n1"], ..Home::default() }, "n0 and n1"),
     ] {
         let report = home.report();
         let texts = Vec::from_iter(report.health.problems.iter().map(|problem| problem.text.as_str()));
@@ -144,7 +166,7 @@ fn a_broken_link_is_named_once_by_both_its_ends() {
 
 #[test]
 fn a_hung_disk_that_costs_the_majority_is_no_fault_of_the_network() {
-    let home = Home { ailing: Some(("n1", Fitness::HungDisk)), silent: &["n2"], unreached: &[] };
+    let home = Home { ailing: Some(("n1", Fitness::HungDisk)), silent: &["n2"], ..Home::default() };
     let said = reasons(&home.report().health);
     assert!(said.contains("Check the disk of n1") && !said.contains("network"), "{said}");
 }

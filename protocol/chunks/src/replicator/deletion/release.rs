@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
-use kepler_types::level::PROMISES;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
@@ -231,13 +230,6 @@ impl Replicator {
             }
         }
         for (owner, vouches) in questions {
-            if self.rings.level(&owner) < PROMISES {
-                for vouch in vouches {
-                    let call = Call::Vouch(batch, vec![vouch.chunk], owner);
-                    self.ask(owner, Question::Vouch(vouch), VOUCH_DEADLINE, call);
-                }
-                continue;
-            }
             for some in bundles(vouches, self.config.limits.chunks_per_question) {
                 let call = Call::Vouch(batch, some.iter().map(|vouch| vouch.chunk).collect(), owner);
                 self.ask(owner, Question::VouchAll(some), VOUCH_DEADLINE, call);
@@ -257,7 +249,6 @@ impl Replicator {
             return;
         }
         let given = match answer {
-            Some(Answer::Vouched(given)) => vec![given],
             Some(Answer::VouchedAll(given)) => given,
             _ => Vec::new(),
         };

@@ -38,22 +38,21 @@ pub enum Question {
     #[n(2)]
     Vouch(#[n(0)] Vouch),
     /// The same for each of these chunks, at most [`MAX_CHUNKS`] with [`MAX_DOTS`] references together. Since
-    /// [`PROMISES`](kepler_types::level::PROMISES).
     #[n(3)]
     VouchAll(#[n(0)] Vec<Vouch>),
-    /// Asks for the pieces held of at most [`MAX_CHUNKS`] chunks. Since [`CODING`](kepler_types::level::CODING).
+    /// Asks for the pieces held of at most [`MAX_CHUNKS`] chunks.
     #[n(4)]
     Pieces(#[n(0)] Vec<ChunkId>),
-    /// Asks the receiver to survey and repair the stripe of this piece soon. Since [`CODING`](kepler_types::level::CODING).
+    /// Asks the receiver to survey and repair the stripe of this piece soon.
     #[n(5)]
     Review(#[n(0)] ChunkId),
-    /// As [`Question::Vouch`], for a shard held in place of a full owner. Since [`CODING`](kepler_types::level::CODING).
+    /// As [`Question::Vouch`], for a shard held in place of a full owner.
     #[n(6)]
     VouchAsStandIn(#[n(0)] Vouch),
-    /// As [`Question::Vouch`], for a shard that the leaving sender hands off. Since [`CODING`](kepler_types::level::CODING).
+    /// As [`Question::Vouch`], for a shard that the leaving sender hands off.
     #[n(7)]
     VouchAsHeir(#[n(0)] Vouch),
-    /// Asks the receiver to rebuild a shard that has a valid checksum but wrong content. Earlier releases ignore this.
+    /// Asks the receiver to rebuild a shard that has a valid checksum but wrong content.
     #[n(8)]
     Rebuild(#[n(0)] ChunkId),
 }
@@ -102,7 +101,7 @@ pub struct Vouch {
     /// The requester's references, which the receiver adopts. At most [`MAX_DOTS`].
     #[n(1)]
     pub dots: Vec<Dot>,
-    /// The length of the promise, if it is shorter than [`PROMISE`]. Earlier releases ignore it and keep the chunk longer.
+    /// The length of the promise, if it is shorter than [`PROMISE`].
     #[n(2)]
     seconds: Option<u64>,
 }

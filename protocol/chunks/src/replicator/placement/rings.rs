@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
-use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::shard::{Redundancy, Scheme};
@@ -453,11 +452,6 @@ impl Rings {
     /// Whether `node` is a reachable member other than this node.
     pub fn is_reachable(&self, node: &NodeId) -> bool {
         *node != self.me && self.member(node).is_some_and(|m| m.state.is_reachable())
-    }
-
-    /// Which formats a member reads.
-    pub fn level(&self, node: &NodeId) -> Level {
-        self.member(node).map_or(0, |member| member.metadata.level)
     }
 
     /// Whether every roster member is alive, suspect or leaving.

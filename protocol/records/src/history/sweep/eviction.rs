@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_catalog::history::{MAX_ENDED, PastVersion};
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
-use kepler_types::record::Singleton;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
@@ -57,10 +56,6 @@ impl Sweep {
     }
 
     pub(super) async fn trim(&mut self) -> Result<(), Stop> {
-        // One folder's quota must not shorten the reach of the whole store.
-        if self.conditions.has_old_member {
-            return Ok(());
-        }
         // A subfolder comes first, because what it gives up may be enough for its parent.
         for (folder, quota) in self.quotas().await?.into_iter().rev() {
             let pressure = Pressure::Quota(folder);
@@ -236,15 +231,10 @@ impl Sweep {
 
     async fn shorten_reach(&self, folder: Folder, horizon: UnixMillis) -> Result<(), Stop> {
         let eviction = Eviction { horizon, at: self.now() };
-        if self.conditions.has_old_member {
-            let raise = |before: Option<Eviction>| Ok(Some(eviction.and(before.unwrap_or_default())));
-            update(&self.calls, &Singleton, raise).await
-        } else {
-            let raise = |before: Option<FolderEviction>| {
-                Ok(Some(FolderEviction(eviction.and(before.unwrap_or_default().0))))
-            };
-            update(&self.calls, &FolderKey(folder), raise).await
-        }
+        let raise = |before: Option<FolderEviction>| {
+            Ok(Some(FolderEviction(eviction.and(before.unwrap_or_default().0))))
+        };
+        update(&self.calls, &FolderKey(folder), raise).await
     }
 }
 

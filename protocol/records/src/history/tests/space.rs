@@ -236,19 +236,6 @@ fn an_eviction_that_cannot_free_enough_ends_nothing() {
 }
 
 #[test]
-fn beside_an_old_member_an_eviction_is_recorded_for_the_whole_store() {
-    let mut world = World::new(7);
-    world.litter("a/", 1);
-    let horizon = world.now;
-    world.wait(DAY * 3);
-    let conditions = Conditions { has_old_member: true, ..Conditions::default() };
-    world.quota("a/", 0);
-    assert_eq!(world.run(sweep_under(conditions, Pass::Trim)).unwrap().ended, 0);
-    assert_eq!(world.run(sweep_under(conditions, Pass::Evict(1))).unwrap().ended, 1);
-    assert_eq!((world.records("history/evicted/"), world.policy("b/").reach), (0, horizon));
-}
-
-#[test]
 fn nothing_ends_while_all_clocks_are_ahead_of_the_believed_time() {
     let mut world = World::new(7);
     let (dot, right) = (world.trash("q/f"), world.now);

@@ -143,7 +143,7 @@ impl World {
         self.wait(Duration::from_millis(1));
         let content = head(&self.live[&name(from)]).unwrap().content.clone();
         let dot = self.write(name(to), content, None, self.now);
-        self.write(name(from), None, Some(Moved { name: name(to), dot, tickets: BTreeMap::new() }), self.now);
+        self.write(name(from), None, Some(Moved::new(name(to), dot)), self.now);
         dot
     }
 

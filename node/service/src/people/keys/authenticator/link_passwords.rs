@@ -1,7 +1,7 @@
 //! Unlocks the share links that have a password.
 //!
 //! The address of such a link does not contain the link's secret, but a second one that is good only for trying passwords.
-//! The right password is answered with the real secret. So no gateway, and no older release, can forget the check, and
+//! The right password is answered with the real secret. So no gateway can forget the check, and
 //! guessing takes the address.
 
 use kepler_records::attempts::Budget;

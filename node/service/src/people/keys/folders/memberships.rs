@@ -1,7 +1,7 @@
 //! Reads and changes which folders a user is a member of.
 //!
-//! An earlier release knows only the grants in a user's own record. They stay there, and go by name on all nodes alike, until
-//! the last member is upgraded. The users of a restored backup are bound in the same way.
+//! A stored user, or one from a backup, may have folders only by name, as grants in the user's own record. They are bound to
+//! the folders once those exist.
 
 use std::sync::Arc;
 
@@ -11,7 +11,6 @@ use kepler_catalog::command::Consistency;
 use kepler_records::sharing::person::{DeletedFolders, GrantPlan, Person, folders_of, rights_on};
 use kepler_records::sharing::{Participant, SharedFolder};
 use kepler_types::access::{Grant, KeyId, Owner, User};
-use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info};
@@ -75,14 +74,6 @@ impl SharedFolders {
         Ok(users.into_iter().map(|user| Person::new(user, &folders)).collect())
     }
 
-    /// Fails unless every member knows shared folders. Once there is one they all do, also a member that is down.
-    pub(crate) async fn require_shared_folders(&self) -> Result<(), WriteError> {
-        match self.records.count::<SharedFolder>("").await? {
-            0 => self.names.requires(level::SHARING).await,
-            _ => Ok(()),
-        }
-    }
-
     /// Binds the folders of the users that this node looks after.
     pub(crate) async fn bind_own_users(&self) -> Result<(), WriteError> {
         self.bind_users(|user| self.records.looks_after::<User>(&user.name.key())).await
@@ -93,7 +84,7 @@ impl SharedFolders {
     pub(crate) async fn bind_users(&self, is_chosen: impl Fn(&User) -> bool) -> Result<(), WriteError> {
         let mut users = self.records.scan::<User>().await?.records;
         users.retain(|user| !user.value.is_removed && is_chosen(&user.value));
-        if users.is_empty() || !self.binds_folders().await? {
+        if users.is_empty() {
             return Ok(());
         }
         let stored = self.records.scan::<SharedFolder>().await?.records;
@@ -110,9 +101,6 @@ impl SharedFolders {
 
     /// Makes a new user a member of their folders, and returns the record to store for them.
     pub(in crate::people::keys) async fn join_folders(&self, user: User) -> Result<User, WriteError> {
-        if !self.binds_folders().await? {
-            return Ok(user);
-        }
         self.edit_member(&user.id, &user.home, |member| member.is_home = true).boxed().await?;
         let before = Person::new(User { grants: Vec::new(), ..user.clone() }, &[]);
         let grants = self.set_grants(&before, user.grants.clone(), DeletedFolders::Keep).await?;
@@ -126,9 +114,6 @@ impl SharedFolders {
         grants: Vec<Grant>,
         deleted: DeletedFolders,
     ) -> Result<Vec<Grant>, WriteError> {
-        if !self.binds_folders().await? {
-            return Ok(grants);
-        }
         let GrantPlan { left, memberships, by_name } = before.plan_grants(grants, deleted);
         for folder in &left {
             self.leave_deleted(&before.user.id, folder).boxed().await?;
@@ -160,13 +145,6 @@ impl SharedFolders {
             self.update_folder(&folder, move |folder| drop(folder.members.remove(&user))).await?;
         }
         Ok(())
-    }
-
-    async fn binds_folders(&self) -> Result<bool, WriteError> {
-        match self.require_shared_folders().await {
-            Err(WriteError::MemberTooOld(_)) => Ok(false),
-            result => result.map(|()| true),
-        }
     }
 
     /// The existing folders that a user has by name.

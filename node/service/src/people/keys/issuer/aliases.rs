@@ -20,7 +20,6 @@ impl KeyIssuer {
     ) -> Result<CreatedKey, AdminError> {
         let NewCredentials { access_key, secret_key, name, grants, expires_in_secs } = new;
         let taken = || AdminError::Conflict(format!("the access key {access_key} exists: revoke it first"));
-        self.names.requires(KeyAlias::LEVEL).await?;
         // For a revocation through another node.
         self.names.catch_up().await?;
         let previous = self.records.get::<KeyAlias>(&access_key).await?.map(|alias| alias.value.key);

@@ -6,7 +6,6 @@
 use kepler_api::LoginCertificate;
 use kepler_base::config::Certificate;
 use kepler_records::keys::LoginSecrets;
-use kepler_types::level;
 use kepler_types::record::Singleton;
 
 use super::Secrets;
@@ -16,12 +15,6 @@ impl Secrets {
     /// The certificate for a new login. The first call draws its secret; of two at once, one wins.
     pub async fn issue_login_certificate(&self) -> Result<LoginCertificate, WriteError> {
         let mut secrets = self.login_secrets().await?;
-        // A node that has restarted does not know the level of a member that is off.
-        let has_old_member =
-            self.names.announced_levels().into_iter().flatten().any(|known| known < level::LOGIN_CERTIFICATE);
-        if secrets.is_empty() || has_old_member {
-            self.names.requires(level::LOGIN_CERTIFICATE).await?;
-        }
         if secrets.is_empty() {
             let drawn = LoginSecrets(vec![self.seal(&random::bytes::<32>()?).await?.into()]);
             let keep_first = move |stored: Option<LoginSecrets>| Ok(stored.or_else(|| Some(drawn.clone())));
