@@ -337,13 +337,18 @@ test('an edit keeps the byte order mark and line ends, and a conflict loses neit
 	await close(page);
 });
 
-test('text from other systems is shown and saved in its own encoding', async () => {
+test('text from other systems is edited only in the encoding that the user chooses', async () => {
 	const name = 'notes/prices.csv';
 	await node.put(name, Buffer.from('K\xe4se;5 \x80\r\n', 'latin1'), 'application/vnd.ms-excel');
 	const page = await visit(`/file/${name}`);
-	await page.getByText('Käse;5 €').waitFor();
+	await page.getByText('Some letters cannot be read').waitFor();
 	await inspect(page, 'encoding');
-	await page.getByLabel('Try another encoding').selectOption('Greek');
+	await page.getByRole('button', { name: 'Edit' }).click();
+	await page.getByText('choose another in the preview').waitFor();
+	const chooser = page.getByLabel('Try another encoding');
+	await chooser.selectOption('Western (Windows)');
+	await page.getByText('Käse;5 €').waitFor();
+	await chooser.selectOption('Greek');
 	await page.getByRole('button', { name: 'Edit' }).click();
 	const editor = page.getByLabel('Your version');
 	assert.equal(await editor.inputValue(), 'Kδse;5 €\n');
@@ -355,6 +360,13 @@ test('text from other systems is shown and saved in its own encoding', async () 
 	await page.keyboard.press('Control+s');
 	await page.getByText('Saved', { exact: true }).waitFor();
 	assert.equal((await stored(node, name)).toString('latin1'), 'K\xe4se;5 \x80\r\n\xe1\r\n');
+
+	// The only invalid byte lies beyond the part that is shown.
+	await node.put('notes/long.txt', Buffer.from(`${'a line '.repeat(12)}\n`.repeat(3_200) + 'K\xe4se', 'latin1'), 'text/plain');
+	await page.goto(`${node.url}/file/notes/long.txt`);
+	await chooser.selectOption('Western (Windows)');
+	await page.getByRole('button', { name: 'Edit' }).click();
+	assert.ok((await editor.inputValue()).endsWith('Käse'));
 	await close(page);
 });
 

@@ -1,18 +1,16 @@
-<!-- Says which encoding was guessed for a text, and offers the others. -->
+<!-- Asks for the encoding of a text that does not decode as Unicode. -->
 <script lang="ts">
-	import { CODE_PAGES } from '$lib/content/code-pages';
+	import { ENCODINGS } from '$lib/content/encoding';
 	import { chooseEncoding } from '$lib/state/encoding-choice.svelte';
 
-	const { name, encoding }: { name: string; encoding: string } = $props();
-
-	const OPTIONS = [...CODE_PAGES, { encoding: 'utf-8', label: 'Unicode (UTF-8)' }];
+	/** `isValid` says whether the text decodes in `encoding`. */
+	const { name, encoding, isValid }: { name: string; encoding: string; isValid: boolean } = $props();
 </script>
 
-<label class="row wrap hint">
-	Wrong letters? Try another encoding:
+<label class="row wrap" class:hint={isValid}>
+	{isValid ? 'Wrong letters?' : 'Some letters cannot be read.'} Try another encoding:
 	<select class="select" value={encoding} onchange={(event) => chooseEncoding(name, event.currentTarget.value)}>
-		{#if !OPTIONS.some((option) => option.encoding === encoding)}<option value={encoding}>{encoding}</option>{/if}
-		{#each OPTIONS as option (option.encoding)}<option value={option.encoding}>{option.label}</option>{/each}
+		{#each Object.entries(ENCODINGS) as [value, label] (value)}<option {value}>{label}</option>{/each}
 	</select>
 </label>
 

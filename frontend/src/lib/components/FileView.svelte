@@ -150,7 +150,7 @@
 			</section>
 		{:else if !draft}
 			<section class="card" aria-label="Preview">
-				{#if showable}<Preview {name} version={head.version} cid={head.cid} size={head.size} contentType={head.content_type} place="page" />
+				{#if showable}<Preview {name} version={head.version} cid={head.cid} size={head.size} contentType={head.content_type} place="page" {editable} />
 				{:else}<div class="empty"><FileIcon {name} contentType={head.content_type} size={40} /><p>There is no preview for this kind of file.</p></div>{/if}
 			</section>
 		{/if}

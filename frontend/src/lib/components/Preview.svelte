@@ -7,7 +7,7 @@
 -->
 <script lang="ts">
 	import { api } from '$lib/api';
-	import { looksBinary, readText } from '$lib/content/text';
+	import { looksBinary, MAX_EDIT_BYTES, readText } from '$lib/content/text';
 	import { hasPdfViewer } from '$lib/format/device';
 	import { bytes } from '$lib/format/format';
 	import { isHeif, isMarkdown, kindOf } from '$lib/format/kind';
@@ -29,6 +29,8 @@
 		contentType?: string | null | undefined;
 		/** `page` and `viewer` format Markdown and use more room; the viewer also starts playback. */
 		place?: 'inset' | 'page' | 'viewer';
+		/** The editor needs an encoding for the whole file, so the preview checks all of it. */
+		editable?: boolean;
 	}
 	const props: Props = $props();
 	// The page reads the file's state anew every few seconds: what is equal is no reason to load it again.
@@ -41,6 +43,7 @@
 	const place = $derived(props.place ?? 'inset');
 
 	const TEXT_BYTES = 256 << 10;
+	const readBytes = $derived(props.editable && size <= MAX_EDIT_BYTES ? MAX_EDIT_BYTES : TEXT_BYTES);
 	const PDF_BYTES = 128 << 20;
 	type Shown =
 		| { kind: 'text'; start: Uint8Array; whole: boolean }
@@ -84,7 +87,7 @@
 			return { kind: 'none', why: 'There is no preview for this kind of file.' };
 		}
 		if (kind === 'text') {
-			const { bytes: start, whole } = await api.readStart(of, TEXT_BYTES, at, signal);
+			const { bytes: start, whole } = await api.readStart(of, readBytes, at, signal);
 			return { kind: 'text', start, whole };
 		}
 		const converted = isHeif(of, contentType) && (await largeThumbnailUrl({ name: of, cid, version: at }, signal));
@@ -124,7 +127,8 @@
 		<img class="first-page" src={shown.url} alt="The first page" />
 		{@render incomplete('This browser shows only the first page here. Download the PDF to read all of it.')}
 	{:else if shown.kind === 'text'}
-		{@const { text, encoding, isGuess } = readText(shown.start, { contentType, chosen: chosenEncoding(name), isWhole: shown.whole })}
+		{@const { text, encoding, needsChoice, isValid } = readText(shown.start, { chosen: chosenEncoding(name), isWhole: shown.whole, limit: TEXT_BYTES })}
+		{#if needsChoice}<div class="question"><EncodingChooser {name} {encoding} {isValid} /></div>{/if}
 		{#if place !== 'inset' && isMarkdown(name, contentType)}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
 			<div class="paper" tabindex="0" aria-label="Text of the file" role="region"><Markdown source={text} /></div>
@@ -132,8 +136,7 @@
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
 			<pre translate="no" tabindex="0" aria-label={version ? `Text of version ${version}` : 'Text of the file'} role="region">{text}</pre>
 		{/if}
-		{#if isGuess}<div class="note"><EncodingChooser {name} {encoding} /></div>{/if}
-		{#if !shown.whole}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}
+		{#if !shown.whole || shown.start.length > TEXT_BYTES}<p class="hint note">The first {bytes(TEXT_BYTES, settings.units)} of {bytes(size, settings.units)}.</p>{/if}
 	{:else if shown.as === 'image'}
 		<img src={shown.url} alt="Preview" onerror={unplayable} />
 	{:else if shown.as === 'audio' || shown.as === 'video'}
@@ -198,6 +201,9 @@
 		grid-template-rows: minmax(0, 1fr);
 		border-radius: var(--radius);
 	}
+	.in-viewer:has(.question) {
+		grid-template-rows: auto minmax(0, 1fr);
+	}
 	.in-viewer pre {
 		max-height: none;
 	}
@@ -215,6 +221,10 @@
 	}
 	.preview .first-page {
 		max-height: 50vh;
+	}
+	.question {
+		padding: 8px 16px;
+		border-bottom: 1px solid var(--line);
 	}
 	.note {
 		padding: 8px 16px;

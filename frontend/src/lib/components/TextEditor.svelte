@@ -105,7 +105,7 @@
 			{#if draft.conflict?.head}
 				<label>
 					<span class="label">The stored version</span>
-					<textarea class="mono" readonly value={draft.conflict.text ?? ''} placeholder={draft.conflict.text === null ? 'It is too large to show, or not text.' : ''}></textarea>
+					<textarea class="mono" readonly value={draft.conflict.text ?? ''} placeholder={draft.conflict.text === null ? 'It is too large to show, or not text in this encoding.' : ''}></textarea>
 				</label>
 			{/if}
 		</div>

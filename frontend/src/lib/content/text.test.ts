@@ -24,47 +24,59 @@ it('an empty line survives after a line that ends in CR', () => {
 	expect(edited('a\rb\n\n', () => 'a\n\n')).toBe('a\r\r');
 });
 
-// The bytes are from Python's codecs of these names.
+// The bytes are from Python's codecs.
 it.each([
-	['cp1252', 'Grüße, 5 €', '4772fcdf652c20352080'],
-	['cp1252', 'café', '636166e9'],
-	['cp1252', 'it’s “fine” – £5', '69749273209366696e6594209620a335'],
-	['mac_roman', 'Müller;Größe', '4d9f6c6c65723b47729aa765'],
+	['windows-1252', 'Grüße, 5 €', '4772fcdf652c20352080'],
+	['macintosh', 'Müller;Größe', '4d9f6c6c65723b47729aa765'],
 	['cp850', 'Müller;Größe', '4d816c6c65723b477294e165'],
-	['cp1250', 'Łódź, część', 'a3f3649f2c20637aea9ce6'],
-	['cp1251', 'Список покупок', 'd1efe8f1eeea20efeeeaf3efeeea'],
-	['cp1253', 'Καλημέρα κόσμε', 'cae1ebe7ecddf1e120eafcf3ece5'],
-	['cp932', '買い物リスト表', '948382a295a8838a83588367955c'],
+	['windows-1251', 'Список покупок', 'd1efe8f1eeea20efeeeaf3efeeea'],
+	['shift_jis', '買い物リスト表', '948382a295a8838a83588367955c'],
 	['gbk', '我们的购物清单', 'ced2c3c7b5c4b9baceefc7e5b5a5'],
-	['cp949', '쇼핑 목록', 'bceec7ce20b8f1b7cf'],
+	['euc-kr', '쇼핑 목록', 'bceec7ce20b8f1b7cf'],
 	['big5', '我們的購物清單', 'a7daadccaabac1caaaabb24db3e6'],
-	['utf-16', 'grün 🌍', 'fffe67007200fc006e0020003cd80ddf'],
-	['utf-16-le', 'grün', '67007200fc006e00'],
-	['utf-16-be', 'grün', '0067007200fc006e']
-])('%s is read and saved: %s', (_, text, hex) => {
-	const file = decodeText(Buffer.from(hex, 'hex'));
+	['utf-16le', 'green', '67007200650065006e00'],
+	['utf-16be', 'grün', '0067007200fc006e']
+])('%s is edited only once it is chosen, and is saved: %s', (chosen, text, hex) => {
+	const bytes = Buffer.from(hex, 'hex');
+	expect(readText(bytes)).toMatchObject({ needsChoice: true, isValid: false });
+	expect(decodeText(bytes)).toBeNull();
+	const file = decodeText(bytes, chosen);
 	expect(file?.text).toBe(text);
-	expect(file && Buffer.from(encodeText(text + text, file)).toString('hex')).toBe(hex + hex.replace(/^fffe/, ''));
+	expect(file && Buffer.from(encodeText(text + text, file)).toString('hex')).toBe(hex + hex);
 });
 
-it('a choice comes before a declaration, and valid UTF-8 before both', () => {
-	const xml = '<?xml version="1.0" encoding="ISO-8859-15"?>';
-	expect(readText(Buffer.from(xml)).encoding).toBe('iso-8859-15');
-	expect(readText(Buffer.from(`${xml}\xa4`, 'latin1')).text).toBe(`${xml}€`);
-	expect(readText(Buffer.from(`${xml}\xe4`, 'latin1'), { chosen: 'windows-1251' }).text).toBe(`${xml}д`);
-	expect(readText(Buffer.from(`${xml}ä`), { chosen: 'windows-1251' }).text).toBe(`${xml}ä`);
+it.each(['efbbbfc3bcf09f8c8d', 'fffefc003cd80ddf', 'feff00fcd83cdf0d', 'c3bcf09f8c8d'])('Unicode needs no choice, and ignores one: %s', (hex) => {
+	expect(decodeText(Buffer.from(hex, 'hex'), 'windows-1251')).toMatchObject({ text: 'ü🌍', needsChoice: false });
 });
 
-it('a preview that ends inside a character is still UTF-8', () => {
-	expect(readText(Buffer.from('äö').subarray(0, 3), { isWhole: false }).text).toBe('ä');
+it('a preview that ends inside a character needs no choice', () => {
+	for (const bytes of [Buffer.from('ä🌍'), Buffer.from('\ufeffä🌍', 'utf16le')]) {
+		expect(readText(bytes.subarray(0, -1), { isWhole: false })).toMatchObject({ text: 'ä', needsChoice: false });
+		expect(readText(bytes, { limit: bytes.length - 1 })).toMatchObject({ text: 'ä', needsChoice: false });
+		expect(readText(bytes.subarray(0, -1)).needsChoice).toBe(true);
+	}
+});
+
+it('an invalid byte beyond the shown text needs a choice', () => {
+	expect(readText(Buffer.from('grün', 'latin1'), { limit: 2 })).toMatchObject({ text: 'gr', needsChoice: true });
+});
+
+it('a replacement character that the file contains is text', () => {
+	expect(edited('a\ufffd', (text) => `${text}b`)).toBe('a\ufffdb');
 });
 
 it('a character that the encoding lacks is refused by name', () => {
-	expect(() => encodeText('grün 🌍', readText(Buffer.from('grün', 'latin1')))).toThrow('has no “🌍”');
+	expect(() => encodeText('grün 🌍', readText(Buffer.from('grün', 'latin1'), { chosen: 'windows-1252' }))).toThrow('has no “🌍”');
 });
 
 it('binary data, UTF-32 and damaged Unicode are not edited', () => {
 	for (const hex of ['00051607000200000000', 'ffd80102', 'fffe000061000000', 'fffe610062', 'efbbbffc', 'c3a4c3b6c3bcfc']) {
 		expect(decodeText(Buffer.from(hex, 'hex')), hex).toBeNull();
 	}
+});
+
+it('a choice does not make binary data or invalid bytes editable', () => {
+	expect(decodeText(Buffer.from('ffd80102', 'hex'), 'windows-1252')).toBeNull();
+	expect(decodeText(Buffer.from('61fc', 'hex'), 'utf-8')).toBeNull();
+	expect(decodeText(Buffer.from('948382', 'hex'), 'shift_jis')).toBeNull();
 });

@@ -3,8 +3,7 @@
  *
  * Invariant: encoding an unchanged text gives the original bytes, including a byte order mark and mixed line ends.
  */
-import { detectEncoding, type EncodingHints } from './detect';
-import { decode, encode } from './encoding';
+import { decode, decodes, encode, unicodeEncoding } from './encoding';
 
 /** The largest file that is edited in the browser. */
 export const MAX_EDIT_BYTES = 1 << 20;
@@ -12,40 +11,56 @@ export const MAX_EDIT_BYTES = 1 << 20;
 const BOM = '\ufeff';
 const LINE_END = /\r\n|\r|\n/g;
 
+export interface ReadOptions {
+	/** The user's choice. It applies only to a file that does not decode as Unicode. */
+	chosen?: string | undefined;
+	/** False for the start of a longer file. */
+	isWhole?: boolean;
+	/** Only so many bytes become text. The encoding is still judged by all. */
+	limit?: number;
+}
+
 /** A decoded file, with what a `<textarea>` cannot hold. */
 export interface TextFile {
 	/** With `\n` line ends and no byte order mark. */
 	text: string;
 	encoding: string;
-	isGuess: boolean;
+	/** Whether the file does not decode as Unicode, so that only the user can name its encoding. */
+	needsChoice: boolean;
+	/** Whether it decodes in `encoding`. If not, `text` is only good for display. */
+	isValid: boolean;
 	hasBom: boolean;
 	/** The original end of each line but the last. */
 	lineEnds: string[];
 }
 
 /** Decodes any bytes, for display. */
-export function readText(bytes: Uint8Array, hints: EncodingHints = {}): TextFile {
-	const { encoding, isGuess } = detectEncoding(bytes, hints);
-	const raw = decode(bytes, encoding, hints.isWhole);
+export function readText(bytes: Uint8Array, { chosen, isWhole = true, limit = Infinity }: ReadOptions = {}): TextFile {
+	const unicode = unicodeEncoding(bytes);
+	const needsChoice = !decodes(bytes, unicode, isWhole);
+	const encoding = needsChoice ? (chosen ?? unicode) : unicode;
+	const isValid = !needsChoice || decodes(bytes, encoding, isWhole);
+	const raw = decode(bytes.subarray(0, limit), encoding, { isWhole: isWhole && bytes.length <= limit });
 	const hasBom = raw.startsWith(BOM);
-	return { text: raw.slice(hasBom ? 1 : 0).replace(LINE_END, '\n'), encoding, isGuess, hasBom, lineEnds: raw.match(LINE_END) ?? [] };
+	return { text: raw.slice(hasBom ? 1 : 0).replace(LINE_END, '\n'), encoding, needsChoice, isValid, hasBom, lineEnds: raw.match(LINE_END) ?? [] };
 }
 
 /** Whether there are control characters other than white space, a terminal's escapes and the end mark of DOS. */
 // eslint-disable-next-line no-control-regex -- they are what it looks for
 export const looksBinary = ({ text }: TextFile): boolean => /[\0-\x08\x0e-\x19\x1c-\x1f]/.test(text);
 
-/** Decodes a file for editing; null if it is binary, or if a save would change bytes that the user has not touched. */
-export function decodeText(bytes: Uint8Array, hints: EncodingHints = {}): TextFile | null {
-	const file = readText(bytes, hints);
-	if (file.text.includes('\0') || (file.isGuess && looksBinary(file))) return null;
+/** Decodes a file for editing; null if it does not decode or is binary, or if a save would change bytes that the user has not touched. */
+export function decodeText(bytes: Uint8Array, chosen?: string): TextFile | null {
+	const file = readText(bytes, { chosen });
+	if (!file.isValid || (file.needsChoice && looksBinary(file))) return null;
 	try {
-		const saved = encodeText(file.text, file);
-		return saved.length === bytes.length && saved.every((byte, index) => byte === bytes[index]) ? file : null;
+		return areEqual(encodeText(file.text, file), bytes) ? file : null;
 	} catch {
 		return null;
 	}
 }
+
+export const areEqual = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && a.every((byte, index) => byte === b[index]);
 
 /** Encodes an edit of `original`. Lines that were there before keep their ends, and new lines get the most common one. @throws as {@link encode} does. */
 export function encodeText(text: string, original: TextFile): Uint8Array<ArrayBuffer> {

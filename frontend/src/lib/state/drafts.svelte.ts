@@ -6,9 +6,9 @@
  */
 import { SvelteMap } from 'svelte/reactivity';
 import { api, ApiError, type Head } from '$lib/api';
-import { readSmall, type SmallFile } from '$lib/api/text';
+import { readSmall } from '$lib/api/text';
 import { upload } from '$lib/api/upload';
-import { decodeText, encodeText, MAX_EDIT_BYTES, type TextFile } from '$lib/content/text';
+import { areEqual, decodeText, encodeText, MAX_EDIT_BYTES, type TextFile } from '$lib/content/text';
 import { dateAttributes, modeAttributes } from '$lib/format/meta';
 import { bytes } from '$lib/format/format';
 import { kindOf, typeOf } from '$lib/format/kind';
@@ -109,8 +109,9 @@ export class Draft {
 			if (!isPreconditionFailure(error)) throw error;
 			const current = await readSmall(this.name, MAX_EDIT_BYTES);
 			// An earlier save may have succeeded although its response was lost.
-			if (!current || !hasBytes(current, body)) {
-				this.conflict = { head: current?.head ?? null, text: (current?.bytes && decodeText(current.bytes, { chosen: this.#original.isGuess ? this.encoding : undefined })?.text) ?? null };
+			if (!current?.bytes || !areEqual(current.bytes, body)) {
+				const chosen = this.#original.needsChoice ? this.encoding : undefined;
+				this.conflict = { head: current?.head ?? null, text: (current?.bytes && decodeText(current.bytes, chosen)?.text) ?? null };
 				return false;
 			}
 			this.#version = api.versionOf(current.head);
@@ -175,8 +176,8 @@ class Drafts {
 		if (!file.bytes) throw new Error(`the file is larger than the editor's limit of ${limit()}; download it to edit it`);
 		if (file.head.conflicts > 0) throw new Error(HAS_CONFLICTS);
 		if ('link' in file.head.attributes) throw new Error('the file is a symbolic link');
-		const original = decodeText(file.bytes, { contentType: file.head.contentType, chosen: chosenEncoding(name) });
-		if (!original) throw new Error('the file is not plain text in one encoding, and saving it here would damage it; download it to edit it');
+		const original = decodeText(file.bytes, chosenEncoding(name));
+		if (!original) throw new Error('the file is not plain text in this encoding; choose another in the preview, or download the file to edit it');
 		const draft = new Draft(name, file.head, original);
 		this.#byName.set(name, draft);
 		return draft;
@@ -207,8 +208,5 @@ const HAS_CONFLICTS = 'the file has concurrent versions; choose one of them firs
 const limit = (): string => bytes(MAX_EDIT_BYTES, settings.units);
 
 const isPreconditionFailure = (error: unknown): boolean => error instanceof ApiError && error.status === 412;
-
-const hasBytes = (file: SmallFile, expected: Uint8Array): boolean =>
-	file.bytes?.length === expected.length && file.bytes.every((byte, index) => byte === expected[index]);
 
 export const drafts = new Drafts();
