@@ -20,16 +20,6 @@ export const cluster = (signal?: AbortSignal): Promise<Cluster> => json('/v1/clu
 export const ring = (signal?: AbortSignal): Promise<Ring> => json('/v1/ring', { signal });
 export const status = (signal?: AbortSignal): Promise<NodeStatus> => json('/v1/status', { signal });
 
-/** Null where the node is of a version that does not know the call. */
-async function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
-	try {
-		return await answer;
-	} catch (error) {
-		if (error instanceof ApiError && (error.status === 404 || error.status === 405)) return null;
-		throw error;
-	}
-}
-
 export const summary = (signal?: AbortSignal): Promise<SummaryReport> => json('/v1/summary', { signal });
 
 export const list = (
@@ -43,8 +33,8 @@ export const stat = (name: string, signal?: AbortSignal): Promise<Stat> =>
 /** What all members measured and saw happen in the last `secs` seconds. */
 export const recent = (secs: number, signal?: AbortSignal): Promise<Recent> => json(`/v1/recent${query({ all: true, secs })}`, { signal });
 
-export const locate = (name: string, ifDown?: string, signal?: AbortSignal): Promise<Located | null> =>
-	ifKnown(json<Located>(`/v1/locate/${encodeName(name)}${query({ if_down: ifDown })}`, { signal }));
+export const locate = (name: string, ifDown?: string, signal?: AbortSignal): Promise<Located> =>
+	json(`/v1/locate/${encodeName(name)}${query({ if_down: ifDown })}`, { signal });
 
 export interface Head {
 	size: number;
@@ -209,10 +199,9 @@ export async function remove(name: string, options: { version?: string; etag?: s
 export const repair = (
 	action: 'start' | 'pause' | 'resume',
 	options: { bandwidth_mbps?: number; all?: boolean } = {}
-): Promise<Accepted | null> => ifKnown(post<Accepted>('/v1/repair', { action, ...options }));
+): Promise<Accepted> => post('/v1/repair', { action, ...options });
 
-export const scrub = (action: 'start' | 'pause' | 'resume', all = true): Promise<Accepted | null> =>
-	ifKnown(post<Accepted>('/v1/scrub', { action, all }));
+export const scrub = (action: 'start' | 'pause' | 'resume', all = true): Promise<Accepted> => post('/v1/scrub', { action, all });
 
 /** Lets the node that is asked leave; `fewer`: also where there are fewer copies of everything then. */
 export const leave = (fewer: boolean): Promise<Accepted> => post(`/v1/cluster/leave${fewer ? '?fewer_copies=1' : ''}`, {});

@@ -3,6 +3,9 @@ import type { components } from '../../../generated/api';
 
 type Schemas = components['schemas'];
 
+/** `T` with fields that every node sends, although the document marks them as optional. */
+type WithFields<T, Field extends keyof T> = T & { [Name in Field]-?: NonNullable<T[Name]> };
+
 export type Accepted = Schemas['Accepted'];
 export type AffectedFolder = Schemas['AffectedFolder'];
 export type AlertInfo = Schemas['AlertInfo'];
@@ -24,7 +27,7 @@ export type BackupSource = Schemas['BackupSource'];
 export type BackupTask = Schemas['BackupTask'];
 export type Backups = Schemas['Backups'];
 export type ChunkInfo = Schemas['ChunkInfo'];
-export type Cluster = Schemas['Cluster'];
+export type Cluster = Omit<Schemas['Cluster'], 'roster'> & { roster?: Roster | null };
 export type ClusterEvent = Schemas['Event'] | Schemas['Lagged'];
 export type CreatedInvitation = Schemas['CreatedInvitation'];
 export type CreatedKey = Schemas['CreatedKey'];
@@ -99,7 +102,7 @@ export type Recent = Schemas['Recent'];
 export type RecentFile = Schemas['RecentFile'];
 export type RecentFiles = Schemas['RecentFiles'];
 export type RecoveryCodes = Schemas['RecoveryCodes'];
-export type RedundancyStatus = Schemas['RedundancyStatus'];
+export type RedundancyStatus = WithFields<Schemas['RedundancyStatus'], 'outlook'>;
 export type Remedy = Schemas['Remedy'];
 export type RestoreAction = Schemas['RestoreAction'];
 export type RestoreLine = Schemas['RestoreLine'];
@@ -107,6 +110,7 @@ export type RestoreRequest = Schemas['RestoreRequest'];
 export type Right = Schemas['Right'];
 export type Ring = Schemas['RingDump'];
 export type RoleChange = Schemas['RoleChange'];
+export type Roster = WithFields<Schemas['RosterInfo'], 'copies' | 'voters'>;
 export type S3Credentials = Schemas['S3Credentials'];
 export type AddressInfo = Schemas['AddressInfo'];
 export type SecondFactorInfo = Schemas['SecondFactorInfo'];

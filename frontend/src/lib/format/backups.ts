@@ -69,13 +69,12 @@ export function scheduleOf(backup?: BackupInfo): ScheduleForm {
 	};
 }
 
-/** Defaults are left out, because machines of an older release refuse the options that they lack. */
 export function toOptions(form: ScheduleForm): NonNullable<BackupProposal['options']> {
 	return {
 		excludes: form.excludes.split('\n').map(trimSlashes).filter(Boolean),
 		keep: { ...form.keep },
 		bytes_per_second: form.megabytesPerSecond ? Math.round(form.megabytesPerSecond * MEGABYTE) : null,
-		sample_percent: form.samplePercent === DEFAULT_SAMPLE_PERCENT ? null : form.samplePercent
+		sample_percent: form.samplePercent
 	};
 }
 

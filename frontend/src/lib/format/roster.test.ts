@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Cluster, MemberStatus } from '$lib/api';
 import { copiesWanted, removedAfterSecs, writeMajority } from './roster';
 
-const ROSTER = { number: 1, replication_factor: 3, forget_after_secs: 3600, level: 3 };
+const ROSTER = { number: 1, replication_factor: 3, copies: 3, voters: 3, forget_after_secs: 3600, level: 3 };
 
 const cluster = (...states: MemberStatus[]): Cluster => ({
 	members: states.map((status, i) => ({
@@ -32,9 +32,9 @@ describe('the copies that there are to be', () => {
 });
 
 describe('the votes that a write needs', () => {
-	it('are a majority of the copies of a name, not of all members', () => {
-		const needed = (members: number, replication_factor: number) =>
-			writeMajority({ ...ROSTER, members: Array.from({ length: members }, (_, i) => `n${i}`), replication_factor });
+	it('are a majority of the voters of a name, not of all members', () => {
+		const needed = (members: number, voters: number) =>
+			writeMajority({ ...ROSTER, members: Array.from({ length: members }, (_, i) => `n${i}`), voters });
 		expect([1, 2, 3, 5, 9].map((members) => needed(members, 3))).toEqual([1, 2, 2, 2, 2]);
 		expect([3, 5, 9].map((members) => needed(members, 5))).toEqual([2, 3, 3]);
 	});

@@ -16,16 +16,15 @@ describe('background tasks', () => {
 	});
 
 	it('put their node first if they are a problem', () => {
-		const nodes = [node('well', 'ok'), node('old'), node('retrying', 'retrying'), silent, node('overdue', 'ok', 'overdue'), node('failing', 'ok', 'failing')];
-		expect(urgentFirst(nodes).map(({ node }) => node)).toEqual(['failing', 'overdue', 'silent', 'retrying', 'well', 'old']);
+		const nodes = [node('well', 'ok'), node('retrying', 'retrying'), silent, node('overdue', 'ok', 'overdue'), node('failing', 'ok', 'failing')];
+		expect(urgentFirst(nodes).map(({ node }) => node)).toEqual(['failing', 'overdue', 'silent', 'retrying', 'well']);
 	});
 
 	it('are counted by state', () => {
 		expect(summary(node('a', 'ok', 'overdue', 'ok', 'failing'))).toBe('4 tasks: 1 failing, 1 overdue, 2 ok');
 	});
 
-	it('are not called ok when a node reports none', () => {
+	it('are not called ok when a node does not answer', () => {
 		expect(summary(silent)).toBe('did not answer');
-		expect(summary(node('old'))).toContain('earlier release');
 	});
 });

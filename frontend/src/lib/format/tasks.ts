@@ -22,7 +22,6 @@ export function urgentFirst(nodes: NodeTasks[]): NodeTasks[] {
 /** `12 tasks: 1 failing, 11 ok` */
 export function summary({ answered, tasks }: NodeTasks): string {
 	if (!answered) return 'did not answer';
-	if (tasks.length === 0) return 'runs an earlier release, which does not report its tasks';
 	const counts = STATES.flatMap((state) => {
 		const { length } = tasks.filter((task) => task.state === state);
 		return length ? [`${length} ${state}`] : [];

@@ -6,7 +6,7 @@
 import { api } from '$lib/api';
 import { confirmsAtName } from '$lib/api/identity';
 import { deviceName } from '$lib/format/device';
-import { hasLocalName, isHomeOnly, moveFragment, readMove } from '$lib/format/links';
+import { hasLocalName, moveFragment, readMove } from '$lib/format/links';
 import { session } from './session.svelte';
 
 /** The origin of the local name, if this page is elsewhere and this browser reaches its own cluster there. */
@@ -22,9 +22,8 @@ export async function urlAtLocalName(path: string): Promise<string | null> {
 	const origin = await reachableLocalOrigin();
 	if (origin === null) return null;
 	if (!session.signedIn) return origin + path;
-	const { id, code } = await api.access.createSignIn(deviceName(navigator), undefined, true);
-	// A node of an earlier release ignores the request for a home-only key.
-	return isHomeOnly(id) ? origin + path + moveFragment(code, session.stays) : null;
+	const { code } = await api.access.createSignIn(deviceName(navigator), undefined, true);
+	return origin + path + moveFragment(code, session.stays);
 }
 
 /**

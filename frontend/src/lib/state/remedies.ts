@@ -9,8 +9,7 @@ export interface RemedyButton {
 	href?: string;
 }
 
-function requireAccepted(answer: Accepted | null): void {
-	if (!answer) throw new Error('this machine does not support the action');
+function requireAccepted(answer: Accepted): void {
 	const refusal = answer.nodes.find(({ accepted }) => !accepted);
 	if (refusal) throw new Error(`Not on ${refusal.node}: ${refusal.detail ?? 'no answer'}`);
 }

@@ -152,7 +152,7 @@ export class Session {
 		return me;
 	}
 
-	/** Asks for the cluster's id and address. If that fails, as on an earlier release, the known ones stay. */
+	/** Asks for the cluster's id and address. If that fails, the known ones stay. */
 	async learnAddress(): Promise<void> {
 		this.address = await api.access.address().catch(() => this.address);
 		// Under https, the certificate identifies the server.

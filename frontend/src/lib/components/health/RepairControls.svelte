@@ -1,6 +1,6 @@
 <!-- Limits, pauses and starts the repair and the scrub of every machine. -->
 <script lang="ts">
-	import { api, ApiError } from '$lib/api';
+	import { api, ApiError, type Accepted } from '$lib/api';
 	import { rate } from '$lib/format/format';
 	import { live } from '$lib/state/live.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -13,17 +13,13 @@
 	const valid = $derived(wanted !== null && Number.isInteger(wanted) && wanted >= 1 && wanted <= 1_000_000);
 
 	/** Tells every member something to do about its repair or scrub. */
-	async function tell(what: () => Promise<{ nodes: { node: string; accepted: boolean; detail?: string | null }[] } | null>, done: string) {
+	async function tell(what: () => Promise<Accepted>, done: string) {
 		busy = true;
 		try {
-			const answer = await what();
-			if (answer === null) toasts.show('This machine does not support this action. Upgrade it.', 'bad');
-			else {
-				const refused = answer.nodes.filter((n) => !n.accepted);
-				if (refused.length) toasts.show(`Not on ${refused.map((n) => n.node).join(', ')}: ${refused[0]?.detail ?? 'no answer'}`, 'bad');
-				else toasts.show(done, 'good');
-				await live.refresh();
-			}
+			const refused = (await what()).nodes.filter((n) => !n.accepted);
+			if (refused.length) toasts.show(`Not on ${refused.map((n) => n.node).join(', ')}: ${refused[0]?.detail ?? 'no answer'}`, 'bad');
+			else toasts.show(done, 'good');
+			await live.refresh();
 		} catch (error) {
 			toasts.fail('That did not work', error instanceof ApiError ? error : new Error('the node did not answer'));
 		}
@@ -34,9 +30,6 @@
 <section class="card">
 	<header><h2>Repair and scrub</h2><GuideLink page="OPERATIONS" section="limit-background-work" text="Help" /></header>
 	<div class="body grid">
-		{#if live.cluster && !live.health && cap === null}
-			<p class="notice tone-info"><Icon name="info" />This machine's version does not support these settings.</p>
-		{/if}
 		<form
 			class="field"
 			onsubmit={(e) => {

@@ -36,7 +36,7 @@
 		{#snippet children({ plan, outlook })}
 			{#if plan?.refusal}
 				<ErrorNotice text="This is not possible: {plan.refusal}" />
-			{:else if plan?.outlook && outlook}
+			{:else if plan?.outlook}
 				<table class="table">
 					<thead><tr><td></td><th class="right">Now</th><th class="right">After</th></tr></thead>
 					<tbody>

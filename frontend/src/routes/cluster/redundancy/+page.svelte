@@ -50,17 +50,15 @@
 			{@const actual = status.redundancy === 'copies' ? String(status.copies) : status.redundancy}
 			{@const advice = status.advice ?? status.fit_advice}
 			<section class="card">
-				<header><h2>Now: {settingName(actual)}{outlook && outlook.setting !== actual ? `, although ${outlook.setting} are chosen` : ''}</h2></header>
+				<header><h2>Now: {settingName(actual)}{outlook.setting !== actual ? `, although ${outlook.setting} are chosen` : ''}</h2></header>
 				<dl class="facts body">
-					{#if outlook}
-						<dt>Room for files</dt>
-						<dd>{bytes(outlook.usable_bytes, settings.units)}</dd>
-						<dt>Saving</dt>
-						<dd>{outlook.may_be_off > 0 ? `works with ${plural(outlook.may_be_off, 'machine')} off` : 'needs every machine'}</dd>
-					{/if}
+					<dt>Room for files</dt>
+					<dd>{bytes(outlook.usable_bytes, settings.units)}</dd>
+					<dt>Saving</dt>
+					<dd>{outlook.may_be_off > 0 ? `works with ${plural(outlook.may_be_off, 'machine')} off` : 'needs every machine'}</dd>
 					<dt>Margin now</dt>
 					<dd>{marginText(status.margin)}</dd>
-					{#if outlook?.witnesses.length}
+					{#if outlook.witnesses.length}
 						<dt>Witness</dt>
 						<dd>{outlook.witnesses.join(', ')}: {outlook.tolerates > 0 ? 'stores files only while another machine is off' : 'stores no files with this setting'}</dd>
 					{/if}
@@ -84,7 +82,7 @@
 					{#each CHOICES as { setting, machines, effect } (setting)}
 						<li class="row" data-setting={setting}>
 							<div class="description">
-								<h3 class="row wrap">{settingName(setting)}{#if setting === outlook?.setting}<span class="badge tone-info"><Icon name="check" size={14} />chosen</span>{/if}</h3>
+								<h3 class="row wrap">{settingName(setting)}{#if setting === outlook.setting}<span class="badge tone-info"><Icon name="check" size={14} />chosen</span>{/if}</h3>
 								<p class="muted">{effect} {#if machines > machineCount}<strong class="label">Needs {machines} machines.</strong>{/if}</p>
 							</div>
 							<button class="button small" aria-label="Preview {settingName(setting)}" onclick={() => (goal = { setting })}>Preview…</button>
