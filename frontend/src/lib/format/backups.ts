@@ -2,6 +2,7 @@
 import type { BackupChange, BackupInfo, BackupProposal, BackupTask, S3Credentials } from '$lib/api';
 import { plural } from './format';
 import { DAY_SECS } from './history';
+import { trimSlashes } from './names';
 
 /** Where a repository is, as typed. */
 export interface TargetForm {
@@ -38,8 +39,6 @@ export const TASK_WORDS: Record<BackupTask, { noun: string; activity: string }> 
 };
 
 export const emptyTarget = (machine: string): TargetForm => ({ kind: 'bucket', server: '', bucket: '', keyId: '', secret: '', region: '', machine, folder: '' });
-
-export const trimSlashes = (typed: string): string => typed.trim().replace(/^\/+|\/+$/g, '');
 
 /** The server may be a host name, a URL, or a whole target from a recovery sheet. */
 export function toTarget(form: TargetForm): { target: string; s3?: S3Credentials } {

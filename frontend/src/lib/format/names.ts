@@ -81,6 +81,8 @@ export const NAMES = new Intl.Collator(undefined, { numeric: true });
 /** Whether it is that of a folder. */
 export const isFolder = (name: string): boolean => name.endsWith('/');
 
+export const trimSlashes = (typed: string): string => typed.trim().replace(/^\/+|\/+$/g, '');
+
 /** A free name beside `name`: `a.txt` gives `a (1).txt`, then `a (2).txt`. */
 export function beside(name: string, attempt: number): string {
 	const dir = folder(name);

@@ -1,7 +1,7 @@
 /** Grants as the rows of a form, one for each folder. Rows that the user leaves alone give the same grants back. */
 import type { Grant, Right, UserInfo } from '$lib/api';
 import { CHOICES, rightsByName, type Choice } from './grants';
-import { refuse, visible } from './names';
+import { refuse, trimSlashes, visible } from './names';
 
 export interface PermissionRow {
 	/** Sorted and joined, to be the value of a `<select>`. */
@@ -25,7 +25,7 @@ export function setRight(row: PermissionRow, right: Right, isGiven: boolean): vo
 }
 
 /** A typed folder as grants name it: with one slash, at its end. */
-export const folderName = (typed: string): string => `${typed.trim().replace(/^\/+|\/+$/g, '')}/`;
+export const folderName = (typed: string): string => `${trimSlashes(typed)}/`;
 
 export const toRows = (grants: Grant[]): PermissionRow[] => rightsByName(grants).map(([on, rights]) => ({ rights: joined(rights), on, original: on }));
 

@@ -1,9 +1,9 @@
 <!-- Chooses a snapshot, what to restore from it, and where to. -->
 <script lang="ts">
 	import type { BackupSnapshotRestore, BackupSnapshots, BackupSource } from '$lib/api';
-	import { trimSlashes } from '$lib/format/backups';
 	import { bytes, plural } from '$lib/format/format';
 	import { minute } from '$lib/format/history';
+	import { trimSlashes } from '$lib/format/names';
 	import { settings } from '$lib/state/settings.svelte';
 	import Notice from '../Notice.svelte';
 	import TextField from '../TextField.svelte';
