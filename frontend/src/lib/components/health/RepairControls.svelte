@@ -7,7 +7,7 @@
 	import GuideLink from '../GuideLink.svelte';
 	import Icon from '../Icon.svelte';
 
-	const cap = $derived(live.status?.bandwidth?.cap_bytes_per_second ?? null);
+	const cap = $derived(live.status?.bandwidth.cap_bytes_per_second ?? null);
 	let wanted = $state<number | null>(null);
 	let busy = $state(false);
 	const valid = $derived(wanted !== null && Number.isInteger(wanted) && wanted >= 1 && wanted <= 1_000_000);

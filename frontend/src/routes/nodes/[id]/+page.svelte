@@ -131,11 +131,9 @@
 								{#if status.queue.depth === 0}nothing{:else}{plural(status.queue.depth, 'copy', 'copies')}, the oldest for {duration(status.queue.oldest_secs ?? 0)}:
 									{status.queue.targets.map((t) => `${t.chunks} to ${t.node}`).join(', ')}{/if}
 							</dd>
-							{#if status.bandwidth}
-								<dt>Background traffic</dt>
-								<!-- In the unit in which the cap is set. -->
-								<dd>{rate(status.bandwidth.used_bytes_per_second, 'decimal')} of at most {rate(status.bandwidth.cap_bytes_per_second, 'decimal')}</dd>
-							{/if}
+							<dt>Background traffic</dt>
+							<!-- In the unit in which the cap is set. -->
+							<dd>{rate(status.bandwidth.used_bytes_per_second, 'decimal')} of at most {rate(status.bandwidth.cap_bytes_per_second, 'decimal')}</dd>
 						{:else}
 							<dt>Queued for it on this machine</dt>
 							<dd>{owedToIt ? plural(owedToIt, 'copy', 'copies') : 'nothing'}</dd>
