@@ -37,6 +37,7 @@ export const PROBLEMS: Topic[] = [
 
 export const REMEDIES: Topic[] = [
 	['INSTALL', 'add-a-machine', 'add-machine'],
+	['UPGRADING', '', 'upgrade-machine'],
 	['BACKUP', '', 'add-backup'],
 	['BACKUP', 'check-that-it-works', 'check-backup run-backup'],
 	['OPERATIONS', 'get-alerts', 'add-alert check-alert'],
