@@ -1,12 +1,12 @@
 //! Replaces a small file atomically and durably: settings, logins and states.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::{self, Path};
 
-use tempfile::{NamedTempFile, TempPath};
+use kepler_staged::StagedFile;
 
-use crate::platform::{files, flush};
+use crate::platform::flush;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readers {
@@ -23,19 +23,13 @@ pub enum Readers {
 /// # Errors
 /// The disk failed. `path` then has its old content or the new one.
 pub fn replace(path: &Path, temporary: &Path, readers: Readers, bytes: &[u8]) -> io::Result<()> {
-    // A leftover would keep its permissions.
-    match fs::remove_file(temporary) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let file = match readers {
-        Readers::Owner => files::create_private(temporary)?,
-        Readers::Umask => File::create(temporary)?,
+    let mode = match readers {
+        Readers::Owner => 0o600,
+        Readers::Umask => 0o666,
     };
-    let staged = NamedTempFile::from_parts(file, TempPath::try_from_path(temporary)?);
-    staged.as_file().write_all(bytes)?;
-    staged.as_file().sync_all()?;
-    staged.into_temp_path().persist(path)?;
+    let staged = StagedFile::create(temporary, mode)?;
+    staged.file().write_all(bytes)?;
+    staged.persist(path)?;
     // Windows cannot open a folder to sync it.
     if cfg!(unix)
         && let Some(folder) = path::absolute(path)?.parent()
@@ -44,25 +38,4 @@ pub fn replace(path: &Path, temporary: &Path, readers: Readers, bytes: &[u8]) ->
         flush::drive_cache(folder)?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_leftover_lends_a_private_file_no_permissions_and_a_failure_leaves_none() -> io::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let path = folder.path().join("login.json");
-        let temporary = folder.path().join("login.tmp");
-        fs::write(&path, "old and longer")?;
-        fs::write(&temporary, "left by a crash")?;
-        replace(&path, &temporary, Readers::Owner, b"new")?;
-        assert_eq!(fs::read(&path)?, b"new");
-        assert!(files::mode(&path.metadata()?).is_none_or(|mode| mode == 0o600));
-
-        assert!(replace(&folder.path().join("missing/login.json"), &temporary, Readers::Owner, b"").is_err());
-        assert_eq!(fs::read_dir(folder.path())?.count(), 1);
-        Ok(())
-    }
 }

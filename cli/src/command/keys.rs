@@ -10,7 +10,6 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
-use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
 use kepler_protocol::api::endpoint::{
     ChangeShare, CreateCredentials, CreateKey, CreateShare, GetFile, GetShare, ListKeys, RevokeKey,
@@ -225,13 +224,11 @@ pub fn ask_password(subject: &str) -> io::Result<String> {
 pub fn ask_secret(prompt: &str) -> io::Result<String> {
     let stdin = io::stdin();
     let mut line = String::new();
-    let mut read = || stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line);
     if stdin.is_terminal() {
         write!(io::stderr(), "{}: ", visible(prompt))?;
-        without_echo(read)?;
-        writeln!(io::stderr())?;
+        line = rpassword::read_password()?;
     } else {
-        read()?;
+        stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line)?;
     }
     Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }

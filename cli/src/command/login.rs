@@ -1,11 +1,10 @@
 //! `kepler login` and `logout`.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_local::platform::host_name;
-use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{
     CheckLiveness, CreateSecondFactorSession, CreateSession, GetLogin, GetMe, GetStatus,
     IssueLoginCertificate, ListSecondFactors,
@@ -271,7 +270,6 @@ pub fn logout(output: &Output) -> Result<()> {
 /// A line of standard input; at a terminal it is asked for, and not shown.
 fn ask(url: &str) -> io::Result<String> {
     let stdin = io::stdin();
-    let mut line = String::new();
     if !stdin.is_terminal() {
         // A token file may be piped in: its comments are skipped.
         let mut input = stdin.lock().take(MAX_KEY);
@@ -282,8 +280,5 @@ fn ask(url: &str) -> io::Result<String> {
         return Ok(typed::file_entries(&typed::decode(&bytes)).join(","));
     }
     complain("To log in with a name and password instead, add `--user NAME`.");
-    write!(io::stderr(), "key for {} (ID.SECRET, or the API token): ", visible(url))?;
-    let read = without_echo(|| stdin.lock().take(MAX_KEY).read_line(&mut line));
-    writeln!(io::stderr())?;
-    read.map(|_| line)
+    ask_secret(&format!("key for {url} (ID.SECRET, or the API token)"))
 }

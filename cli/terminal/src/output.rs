@@ -9,6 +9,7 @@ use console::{Color, style};
 use indicatif::{ProgressBar, ProgressStyle};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Listener;
+pub use kepler_types::wording::count;
 use serde::Serialize;
 use serde_json::json;
 
@@ -158,15 +159,6 @@ fn message(label: &str, text: &str) {
 /// A state as its JSON spells it, such as `alive`.
 pub fn word(status: &impl serde::Serialize) -> String {
     serde_json::to_value(status).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
-}
-
-/// `1 chunk`, `2 chunks`, `2 copies`.
-pub fn count(number: u64, word: &str) -> String {
-    match word.strip_suffix('y') {
-        _ if number == 1 => format!("1 {word}"),
-        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{number} {stem}ies"),
-        _ => format!("{number} {word}s"),
-    }
 }
 
 /// Seconds in the largest unit that divides them.

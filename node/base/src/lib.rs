@@ -9,7 +9,6 @@
 //! | [`throttle`] | makes background traffic wait for its share of the bandwidth |
 //! | [`listen`], [`interfaces`], [`machine`] | listening sockets, and this machine's addresses, identity and limits |
 //! | [`installation`] | where the settings come from, so that advice fits |
-//! | [`staged`] | the atomic replacement of a file |
 //! | [`entry`] | a chunk on its way between the store and the swarm |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -21,7 +20,6 @@ pub mod installation;
 pub mod interfaces;
 pub mod listen;
 pub mod machine;
-pub mod staged;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;

@@ -8,6 +8,7 @@ use bytesize::ByteSize;
 use indicatif::{ProgressBar, ProgressStyle};
 use kepler_types::chunk::ChunkId;
 use kepler_types::holes::Holes;
+use kepler_types::wording::count;
 use serde::Serialize;
 
 /// The most read errors that are printed: a dying disk has one for each chunk.
@@ -196,8 +197,4 @@ fn summary(total: &Total) -> String {
         text += "\nfiles may be missing, because a database is damaged or none was found";
     }
     text
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -13,10 +13,10 @@ use crate::filter::Handler;
 /// The first paragraph of an operation's documentation, and the rest.
 pub(crate) fn summary_and_description(operation: &Operation) -> (String, String) {
     let (summary, description) = operation.doc.split_once("\n\n").unwrap_or((operation.doc, ""));
-    (one_line(summary), one_line(description))
+    (unwrapped(summary), unwrapped(description))
 }
 
-fn one_line(doc: &str) -> String {
+fn unwrapped(doc: &str) -> String {
     doc.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -121,7 +121,7 @@ fn parameter(operation: &Operation, parameter: &Parameter) -> Value {
     let mut described = json!({
         "name": parameter.name,
         "in": if is_in_path { "path" } else { "query" },
-        "description": one_line(parameter.doc),
+        "description": unwrapped(parameter.doc),
         "schema": schema,
     });
     if is_in_path || !parameter.is_optional {

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kepler_backup::format::MAX_BYTES;
 use kepler_backup::io::{CONFIG, Folder, ListedFile};
-use kepler_base::staged::StagedFile;
+use kepler_staged::StagedFile;
 
 use crate::storage::{Meter, STALL, Storage, probe_id};
 

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use kepler_base::staged::StagedFile;
+use kepler_staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 
 /// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, chunks, sealed packs and database copies.

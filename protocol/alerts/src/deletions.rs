@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use kepler_api::{AffectedFolder, DAY, MassDeletion, shell_word};
 use kepler_types::time::{Instant, UnixMillis};
+use kepler_types::wording::one_line;
 
-use crate::lines::one_line;
 use crate::records::{Notice, count_files};
 
 /// How long the notice of a deletion is kept: longer than the deletion is listed.

@@ -14,7 +14,7 @@
 //! | `deletions` | which mass deletions wait to be announced, and their words |
 //! | `majority` | whether this node may be the one that is cut off |
 //! | `ledger`, [`records`] | what has been announced, by any node; its stored form |
-//! | `message`, `wording`, `lines` | the text; plain words for a problem; the limits of a line |
+//! | `message`, `wording` | the text; plain words for a problem |
 //! | `delivery` | the backoff after a receiver's failure |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -26,7 +26,6 @@ mod episode;
 mod evidence;
 mod joins;
 mod ledger;
-mod lines;
 mod majority;
 mod message;
 pub mod records;

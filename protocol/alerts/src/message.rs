@@ -2,9 +2,9 @@
 
 use kepler_api::{HealthStatus, MassDeletion, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
+use kepler_types::wording::{one_line, shortened};
 
 use crate::deletions;
-use crate::lines::{one_line, shortened};
 use crate::records::{Notice, Severity};
 
 /// The most bytes of a message. Discord accepts 2,000 characters, and ntfy 4,096 bytes.

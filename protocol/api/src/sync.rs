@@ -6,6 +6,7 @@ use std::str::FromStr;
 use kepler_types::access::{CallerId, UserName};
 use kepler_types::name::{MAX_NAME_BYTES, Name};
 use kepler_types::time::UnixMillis;
+use kepler_types::wording::one_line;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -193,10 +194,6 @@ impl FromStr for SyncReport {
     }
 }
 
-fn one_line(text: &str, max_bytes: usize) -> String {
-    text[..text.floor_char_boundary(max_bytes)].replace(char::is_control, " ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -213,7 +210,7 @@ mod tests {
     fn the_longest_report_is_one_line_that_a_proxy_accepts() {
         let long = "日\n".repeat(1_000);
         let report = SyncReport::new(&"a".repeat(64), &long, &long, SyncState::Stuck(long.clone())).unwrap();
-        assert_eq!(report.device(), "日 ".repeat(16));
+        assert_eq!(report.device(), "日 ".repeat(15) + "…");
         // nginx refuses a header over 8 KiB.
         assert!(report.to_string().len() < 5_000);
     }

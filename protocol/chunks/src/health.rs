@@ -45,6 +45,7 @@ use kepler_types::record::Undecodable;
 use kepler_types::ring::Ring;
 use kepler_types::shard::Scheme;
 use kepler_types::view::{State, View};
+use kepler_types::wording::count;
 
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
@@ -499,14 +500,6 @@ fn share_of_names(share: f64) -> String {
         "all names".to_owned()
     } else {
         format!("{:.1} % of all names", (share * 100.0).max(0.1))
-    }
-}
-
-/// `1 chunk`, `2 chunks`; irregular nouns as `singular|plural`.
-fn count(n: u64, noun: &str) -> String {
-    match noun.split_once('|') {
-        Some((one, many)) => format!("{n} {}", verb(n, one, many)),
-        None => format!("{n} {noun}{}", verb(n, "", "s")),
     }
 }
 

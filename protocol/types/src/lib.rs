@@ -1,6 +1,6 @@
 //! The values that all other crates share: names, chunks, versions, members and records.
 //!
-//! Like every crate under `protocol`, it opens no socket or file, reads no clock and starts no thread.
+//! Like every crate under `protocol` except `staged`, it opens no socket or file, reads no clock and starts no thread.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -21,6 +21,7 @@
 //! | [`access`], [`key_records`], [`quota`], [`invitation`] | permissions, and the records of keys, quotas and invitations |
 //! | [`level`], [`wire`] | the formats that a member understands; what all messages have in common |
 //! | [`typed`], [`text`] | settings, durations and dates as people type them; types that are serialized as text |
+//! | [`wording`] | plurals, and untrusted text on one line |
 //! | [`planted`] | bugs that tests enable to show that they find them |
 //! | [`lock_out`] | the rounds that replace the secrets after a theft |
 //!
@@ -82,3 +83,4 @@ pub mod version;
 #[warn(missing_docs)]
 pub mod view;
 pub mod wire;
+pub mod wording;

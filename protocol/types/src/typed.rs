@@ -4,13 +4,13 @@
 //! carriage return, a trailing comment, an unexpanded `~`. Editors add a byte order mark or save UTF-16.
 
 mod folders;
-mod size;
 mod time;
 
 use std::path::{Path, PathBuf};
 
+use bytesize::ByteSize;
+
 pub use self::folders::folders;
-pub use self::size::size;
 pub use self::time::{InvalidDuration, InvalidTime, duration, is_reserved_time, retention, time, time_in};
 
 /// Pairs of quotes, including those that word processors substitute.
@@ -20,15 +20,7 @@ const QUOTES: [(char, char); 4] =
 /// The text of a file: UTF-8, or UTF-16 with a byte order mark, which is dropped. Invalid bytes become U+FFFD, so that a
 /// comment in another encoding does no harm.
 pub fn decode(bytes: &[u8]) -> String {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        String::from_utf16_lossy(&units)
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
-    }
+    encoding_rs::UTF_8.decode(bytes).0.into_owned()
 }
 
 /// Each line of a file as it is, whether lines end in LF, CR LF or CR.
@@ -69,6 +61,15 @@ pub fn value(text: &str) -> &str {
         false => before_comment(text, |rest| rest.chars().next().is_none_or(char::is_whitespace)),
     };
     unquoted(text).or_else(|| unquoted(bare)).unwrap_or(bare)
+}
+
+/// A number of bytes with an optional unit. `kB MB GB TB PB` and `K M G T P` are powers of 1,000, and `KiB MiB GiB TiB PiB`
+/// powers of 1,024. A decimal fraction is allowed.
+pub fn size(text: &str) -> Option<u64> {
+    // Text that is copied from a page may have a no-break space before its unit.
+    let ByteSize(bytes) = text.replace(char::is_whitespace, " ").parse().ok()?;
+    // The library saturates a size that is too large.
+    (bytes < u64::MAX).then_some(bytes)
 }
 
 /// The name in `known` that is closest to `typed`, ignoring case and dashes, within an edit distance of `typos`.

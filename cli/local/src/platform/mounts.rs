@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+#[cfg(target_os = "linux")]
+use procfs_core::process::MountInfo;
+
 /// A KeplerFS mount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
@@ -42,24 +45,15 @@ fn find_in_table<T>(parse: impl Fn(&[u8]) -> Option<T>) -> Vec<T> {
     table.split(|byte| *byte == b'\n').filter_map(parse).collect()
 }
 
-/// The fields of a line of `mountinfo`; see proc(5).
+/// A line of `mountinfo`, and its device. The library takes only UTF-8, so each other byte gets an escape like those of the
+/// kernel, which the library leaves in the paths.
 #[cfg(target_os = "linux")]
-struct TableLine<'a> {
-    device: u64,
-    root: &'a [u8],
-    point: &'a [u8],
-    kind: &'a [u8],
-    source: &'a [u8],
-}
-
-#[cfg(target_os = "linux")]
-fn parse_line(line: &[u8]) -> Option<TableLine<'_>> {
-    let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-    let [_, _, device, root, point, ref rest @ ..] = fields[..] else { return None };
-    let [_, kind, source, ..] = rest[rest.iter().position(|field| *field == b"-")?..] else { return None };
-    let (major, minor) = std::str::from_utf8(device).ok()?.split_once(':')?;
+fn parse_line(line: &[u8]) -> Option<(MountInfo, u64)> {
+    let escape = |byte: &u8| if byte.is_ascii() { char::from(*byte).into() } else { format!("\\{byte:o}") };
+    let info = MountInfo::from_line(&line.iter().map(escape).collect::<String>()).ok()?;
+    let (major, minor) = info.majmin.split_once(':')?;
     let device = rustix::fs::makedev(major.parse().ok()?, minor.parse().ok()?);
-    Some(TableLine { device, root, point, kind, source })
+    Some((info, device))
 }
 
 /// The type of a line, if it describes a network share on `device`. A local disk under FUSE has the type `fuseblk`.
@@ -67,31 +61,33 @@ fn parse_line(line: &[u8]) -> Option<TableLine<'_>> {
 fn parse_share(line: &[u8], device: u64) -> Option<String> {
     const SHARES: [&str; 10] =
         ["nfs", "nfs4", "cifs", "smb3", "9p", "afs", "ceph", "virtiofs", "vboxsf", "fuse"];
-    let line = parse_line(line)?;
-    let kind = std::str::from_utf8(line.kind).ok()?;
-    let is_share = SHARES.contains(&kind) || kind.starts_with("fuse.");
-    (line.device == device && is_share).then(|| kind.to_owned())
+    let (MountInfo { fs_type, .. }, found) = parse_line(line)?;
+    let is_share = SHARES.contains(&fs_type.as_str()) || fs_type.starts_with("fuse.");
+    (found == device && is_share).then_some(fs_type)
 }
 
 /// Parses a line if it describes a KeplerFS mount.
 #[cfg(target_os = "linux")]
 fn parse_mount(line: &[u8]) -> Option<Mount> {
-    let TableLine { device, root, point, kind, source } = parse_line(line)?;
+    let (info, device) = parse_line(line)?;
     // Mounted by root, the type is plain `fuse`. An sshfs mount of a host called kepler has a subtype of its own.
-    let folder = source.strip_prefix(b"kepler:").filter(|_| matches!(kind, b"fuse" | b"fuse.kepler"))?;
-    let relative = |field: &[u8]| unescape(&field[field.iter().take_while(|byte| **byte == b'/').count()..]);
-    Some(Mount { device, point: unescape(point), folder: relative(folder).join(relative(root)) })
+    if !matches!(info.fs_type.as_str(), "fuse" | "fuse.kepler") {
+        return None;
+    }
+    let relative = |field: &str| unescape(field.trim_start_matches('/'));
+    let folder = relative(info.mount_source?.strip_prefix("kepler:")?).join(relative(&info.root));
+    Some(Mount { device, point: unescape(info.mount_point.to_str()?), folder })
 }
 
 /// Decodes the `\040` escapes of `mountinfo`.
 #[cfg(target_os = "linux")]
-fn unescape(field: &[u8]) -> PathBuf {
+fn unescape(field: &str) -> PathBuf {
     use std::os::unix::ffi::OsStringExt as _;
-    let mut parts = field.split(|byte| *byte == b'\\');
-    let mut path = parts.next().unwrap_or_default().to_vec();
+    let mut parts = field.split('\\');
+    let mut path = Vec::from(parts.next().unwrap_or_default());
     for (octal, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
-        path.extend(u8::from_str_radix(&String::from_utf8_lossy(octal), 8));
-        path.extend(rest);
+        path.extend(u8::from_str_radix(octal, 8));
+        path.extend(rest.bytes());
     }
     std::ffi::OsString::from_vec(path).into()
 }
@@ -117,6 +113,9 @@ mod tests {
         let device = rustix::fs::makedev(0, 52);
         let expected = Mount { device, point: "/home/a/my files".into(), folder: "photos/sub".into() };
         assert_eq!(parse_mount(line), Some(expected));
+        let latin = parse_mount(b"61 25 0:52 / /B\xfcro rw - fuse kepler:/B\xc3\xbcro rw").expect("a mount");
+        assert_eq!(latin.point.as_os_str().as_encoded_bytes(), b"/B\xfcro");
+        assert_eq!(latin.folder, PathBuf::from("Büro"));
         for other in ["", "1 2 8:1 / / rw - ext4 /dev/sda1 rw", "1 2 0:9 / /n rw - fuse.sshfs kepler:/a rw"] {
             assert_eq!(parse_mount(other.as_bytes()), None, "{other}");
         }

@@ -1,11 +1,10 @@
 //! A backup's password, its S3 credentials, and the recovery sheet.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{IsTerminal as _, Read as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::CheckBackupTarget;
 use kepler_protocol::api::{BackupTarget, RecoverySteps, S3Credentials};
 use kepler_protocol::typed;
@@ -75,15 +74,12 @@ pub fn ask_password() -> Result<String> {
 }
 
 pub fn ask_without_echo(question: &str) -> Result<String> {
-    let mut line = String::new();
-    let read = without_echo(|| {
-        complain(question);
-        std::io::stdin().read_line(&mut line)
-    });
-    read.map_err(|_| {
-        Failure::Usage("there is no terminal to ask for the password: give --password-file".to_owned())
-    })?;
-    Ok(line.trim().to_owned())
+    if !std::io::stdin().is_terminal() {
+        let why = "there is no terminal to ask for the password: give --password-file";
+        return Err(Failure::Usage(why.to_owned()).into());
+    }
+    complain(question);
+    Ok(rpassword::read_password().context("read the password")?.trim().to_owned())
 }
 
 /// Generates a password of 125 bits, prints it on a recovery sheet, and has it typed back.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kepler_api::{TaskState, TaskStatus};
 use kepler_types::backoff::Backoff;
 use kepler_types::time::{Instant, UnixMillis};
+use kepler_types::wording::one_line;
 
 use super::Spec;
 
@@ -99,7 +100,8 @@ impl Attempts {
     pub fn fail(&mut self, now: Moment, error: &str) -> bool {
         let was_failing = self.is_failing();
         self.end_attempt(now);
-        let error = one_line(error);
+        // An error may quote a file name or another server.
+        let error = one_line(error, MAX_ERROR_BYTES);
         let is_repeated = self.last_error.as_ref().is_some_and(|(_, last)| *last == error);
         let log_every = if is_repeated { LOG_EVERY } else { LOG_OTHER_EVERY };
         self.last_error = Some((now.wall, error));
@@ -171,12 +173,6 @@ impl Attempts {
     fn end_attempt(&mut self, now: Moment) {
         self.last_attempt = Some(self.running.take().unwrap_or(now).wall);
     }
-}
-
-/// An error may quote a file name or another server, so it is bounded and loses its control characters.
-fn one_line(error: &str) -> String {
-    let kept = &error[..error.floor_char_boundary(MAX_ERROR_BYTES)];
-    kept.replace(char::is_control, " ")
 }
 
 #[cfg(test)]
@@ -269,11 +265,5 @@ mod tests {
         let mut varying = failed_at(&[]);
         let logged: Vec<u64> = (0..200).filter(|secs| varying.fail(at(*secs), &secs.to_string())).collect();
         assert_eq!(logged, [0, 60, 120, 180]);
-    }
-
-    #[test]
-    fn an_error_is_kept_as_one_bounded_line() {
-        assert_eq!(one_line("a\n\x1b[2Jb"), "a  [2Jb");
-        assert_eq!(one_line(&"€".repeat(1_000)), "€".repeat(MAX_ERROR_BYTES / 3));
     }
 }

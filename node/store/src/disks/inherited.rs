@@ -10,7 +10,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use kepler_base::staged::StagedFile;
+use kepler_staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 
 use crate::layout::{Layout, if_there, sync_folder};

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use kepler_api::DiskId;
-use kepler_base::staged::StagedFile;
 use kepler_catalog::database_copy::{self, CopyRelation};
 use kepler_catalog::roster::council::stored_mark;
 use kepler_catalog::seen::Seen;
+use kepler_staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use rusqlite::backup::Progress;

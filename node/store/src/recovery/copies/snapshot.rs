@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_base::staged::StagedFile;
+use kepler_staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use rusqlite::{Connection, params};

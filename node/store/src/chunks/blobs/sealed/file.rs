@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use kepler_base::staged::StagedFile;
+use kepler_staged::StagedFile;
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use rustix::fs::{Advice, fadvise};
 

@@ -1,10 +1,11 @@
 //! Replaces a file atomically: the new one is written under a temporary name, synced, and then renamed.
 //!
 //! The caller chooses the temporary name. It is not random, so a crash leaves at most one file, which the next attempt removes.
+//!
+//! This crate is internal to KeplerFS: any release may change it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use tempfile::{NamedTempFile, TempPath};
@@ -14,15 +15,19 @@ use tempfile::{NamedTempFile, TempPath};
 pub struct StagedFile(NamedTempFile);
 
 impl StagedFile {
-    /// Creates an empty file with `mode`, less the umask.
+    /// Creates an empty file with `mode`, less the umask. Only Unix has modes.
+    #[cfg_attr(not(unix), expect(unused_variables))]
     pub fn create(temporary: &Path, mode: u32) -> io::Result<Self> {
         // A leftover of an earlier attempt would keep its permissions.
         match fs::remove_file(temporary) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+        let mut options = OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
         // `tempfile::Builder` would hide the error's number, by which callers tell a full disk from a broken one.
-        let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(temporary)?;
+        let file = options.write(true).create_new(true).open(temporary)?;
         Ok(Self(NamedTempFile::from_parts(file, TempPath::try_from_path(temporary)?)))
     }
 
@@ -41,11 +46,12 @@ impl StagedFile {
     /// The disk failed. What was at `path` is then still there.
     pub fn persist(self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
-        self.0.persist(path)?;
+        self.0.into_temp_path().persist(path)?;
         Ok(())
     }
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
