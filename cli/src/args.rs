@@ -52,7 +52,7 @@ pub use self::user::{Permissions, User};
 pub struct Args {
     /// Address of a node, or several separated by commas for failover [default: the address saved by `kepler
     /// login`, else http://127.0.0.1:3000].
-    #[arg(long, alias = "node", env = "KEPLER_URL", global = true, display_order = GLOBAL_FLAGS)]
+    #[arg(long, env = "KEPLER_URL", global = true, display_order = GLOBAL_FLAGS)]
     pub url: Option<String>,
 
     /// Access key (ID.SECRET) or API token, if the node requires one.

@@ -46,8 +46,8 @@ use std::io::Write as _;
 
 use anyhow::{Context as _, Result};
 use clap::CommandFactory as _;
+use kepler_requests::Client;
 use kepler_requests::login::{Login, LoginOptions, path};
-use kepler_requests::{Client, ErrorExt as _};
 use kepler_terminal::confirm::is_interactive;
 use kepler_terminal::output::Output;
 use serde_json::json;
@@ -69,19 +69,10 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
                 | Command::Dev(_)
                 | Command::Cluster(args::Cluster::LockOut(_))
         );
-    match run_with(given, output, args.command).await.map_err(explain_unknown_route) {
+    match run_with(given, output, args.command).await {
         Err(error) if !has_address && !output.is_json() => Err(login::explain_missing(error)),
         done => done,
     }
-}
-
-/// The node's own words are for someone who has typed a URL.
-fn explain_unknown_route(mut error: anyhow::Error) -> anyhow::Error {
-    if let Some(problem) = error.problem_mut().filter(|problem| problem.detail.starts_with("no such path")) {
-        "the node does not know this request: if `kepler version` shows an older release there, upgrade it"
-            .clone_into(&mut problem.detail);
-    }
-    error
 }
 
 /// Runs a command. One that needs no node works whatever address is given.

@@ -243,7 +243,8 @@ impl Client {
 
     async fn copy(&self, name: &str, target: &mut (impl AsyncWrite + Unpin)) -> anyhow::Result<FileInfo> {
         let file = self.regular_file(name).await?;
-        let mut download = Download::new(&download::Source::new(&self.requests, &file), 0, strict())?;
+        let mut download =
+            Download::new(&download::Source::new(&self.requests, &file), 0, Options::default())?;
         while let Some(piece) = download.next_piece().await? {
             let DownloadItem::Chunk(chunk) = piece else { anyhow::bail!("a part of {name} is unavailable") };
             target.write_all(chunk.bytes()).await.context("write")?;
@@ -267,7 +268,7 @@ impl Client {
         // Without a stored mode, a private file that is replaced stays private.
         let mode = meta.mode.or(existing.as_ref().and_then(files::mode).map(|mode| mode & 0o777));
         let target = Target { folder: &folder, base, mode, mtime: meta.mtime };
-        let options = Options { similar: folder.read(base).ok().map(Arc::new), ..strict() };
+        let options = Options { similar: folder.read(base).ok().map(Arc::new), ..Options::default() };
         let source = download::Source::new(&self.requests, &file);
         let staged = stage(&source, target, options, &ProgressBar::hidden()).await?;
         staged.publish(base, true).with_context(|| format!("rename to {}", path.display()))?;
@@ -291,9 +292,4 @@ impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Client").field(&self.requests.nodes.to_string()).finish()
     }
-}
-
-/// A library has no place for a warning, so a download that cannot be verified fails.
-fn strict() -> Options {
-    Options { needs_proof: true, ..Options::default() }
 }

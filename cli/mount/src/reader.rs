@@ -1,8 +1,7 @@
 //! Reads stored versions from memory, the disk cache or a node.
 //!
 //! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
-//! bytes, which the node checks. Where an older node withholds a manifest, the file is read in unverified windows, with a
-//! warning, and none is kept on disk.
+//! bytes, which the node checks.
 //!
 //! Verifying the CID of a random read would fetch a whole chunk for it.
 
@@ -20,7 +19,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
 use kepler_requests::{ErrorExt as _, Failure};
 use kepler_transfer::Remote;
-use kepler_transfer::download::{Leaf, NoManifest, Route, Source};
+use kepler_transfer::download::{Leaf, Route, Source};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -48,9 +47,6 @@ const SEQUENTIAL_BYTES: u64 = 256 << 10;
 
 /// Read-ahead is eight times the contiguous bytes read so far, up to this limit.
 const MAX_READ_AHEAD: u64 = 16 << 20;
-
-/// The size of a fetch when the manifest is withheld.
-const WINDOW: u64 = 4 << 20;
 
 /// The limit on concurrent fetches, and on concurrent cache writes. Beyond the latter, chunks are not cached.
 const CONCURRENCY: usize = 16;
@@ -87,38 +83,11 @@ impl SequentialRun {
     }
 }
 
-/// The unit of fetching and caching.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Key {
-    Chunk(ChunkId),
-    /// A file's root and the window's offset.
-    Window(ChunkId, u64),
-}
+/// A leaf, and where it lies in its file.
+type Extent = (ChunkId, Range<u64>);
 
-/// A leaf or a window, and where it lies in its file.
-type Extent = (Key, Range<u64>);
-
-#[derive(Clone)]
-enum FetchedBytes {
-    Chunk(Chunk),
-    /// It has no CID, and so is not hashed.
-    Window(Bytes),
-    /// In place of a manifest node; see [`NoManifest`].
-    Withheld,
-}
-
-impl FetchedBytes {
-    fn into_bytes(self) -> Bytes {
-        match self {
-            Self::Chunk(chunk) => chunk.into_bytes(),
-            Self::Window(bytes) => bytes,
-            Self::Withheld => Bytes::new(),
-        }
-    }
-}
-
-/// A finished or running fetch. All readers of a key share one request.
-type SharedFetch = Shared<BoxFuture<'static, Result<FetchedBytes, Arc<anyhow::Error>>>>;
+/// A finished or running fetch. All readers of a chunk share one request.
+type SharedFetch = Shared<BoxFuture<'static, Result<Chunk, Arc<anyhow::Error>>>>;
 
 /// A node has answered that the store does not have the bytes.
 #[derive(Debug, thiserror::Error)]
@@ -126,10 +95,10 @@ type SharedFetch = Shared<BoxFuture<'static, Result<FetchedBytes, Arc<anyhow::Er
 pub struct MissingChunk(String);
 
 struct Memory {
-    held: LruCache<Key, (SharedFetch, u64)>,
+    held: LruCache<ChunkId, (SharedFetch, u64)>,
     bytes: u64,
-    /// The latest keys that sequential readers of large files have finished.
-    passed: VecDeque<Key>,
+    /// The latest chunks that sequential readers of large files have finished.
+    passed: VecDeque<ChunkId>,
 }
 
 impl Memory {
@@ -137,14 +106,14 @@ impl Memory {
         Self { held: LruCache::new_unbounded(), bytes: 0, passed: VecDeque::new() }
     }
 
-    fn remove(&mut self, key: &Key) {
-        self.bytes -= self.held.remove(key).map_or(0, |(_, size)| size);
+    fn remove(&mut self, id: &ChunkId) {
+        self.bytes -= self.held.remove(id).map_or(0, |(_, size)| size);
     }
 
     /// Frees chunks that a sequential reader has finished. The next chunks then reuse their pages, and evict no other file.
-    fn note_passed(&mut self, key: Key) {
-        self.passed.retain(|earlier| *earlier != key);
-        self.passed.push_back(key);
+    fn note_passed(&mut self, id: ChunkId) {
+        self.passed.retain(|earlier| *earlier != id);
+        self.passed.push_back(id);
         if self.passed.len() > MAX_PASSED
             && let Some(oldest) = self.passed.pop_front()
         {
@@ -214,24 +183,24 @@ impl Reader {
             self.read_ahead(file, range.end..file.size.min(range.end.saturating_add(bytes)));
         }
         let mut pieces = Vec::new();
-        for (key, place) in self.extents(file, range.clone()).await? {
-            self.last_read.lock().insert(file.cid, (key, place.clone()));
+        for (id, place) in self.extents(file, range.clone()).await? {
+            self.last_read.lock().insert(file.cid, (id, place.clone()));
             let wanted = range.start.max(place.start)..range.end.min(place.end);
             let size = place.end - place.start;
             let is_whole = pattern != ReadPattern::Random
                 || size <= SMALL_BYTES
                 || self.suspect.lock().get(&file.cid).is_some()
-                || self.memory.lock().held.contains_key(&key)
-                || place.start == 0 && matches!(key, Key::Chunk(id) if self.cache.has(id));
+                || self.memory.lock().held.contains_key(&id)
+                || place.start == 0 && self.cache.has(id);
             // If this fails, the whole chunk may still be available by its CID.
             if !is_whole && let Ok(bytes) = self.unverified(file, wanted.clone()).await {
                 pieces.push(bytes);
                 continue;
             }
-            let whole = self.get(file, key, place.clone()).await?.into_bytes();
+            let whole = self.get(file, id, place.clone()).await?.into_bytes();
             ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
             if pattern != ReadPattern::Random && wanted.end == place.end && file.size > MEMORY_BYTES {
-                self.memory.lock().note_passed(key);
+                self.memory.lock().note_passed(id);
             }
             pieces.push(
                 whole.slice((wanted.start - place.start) as usize..(wanted.end - place.start) as usize),
@@ -245,15 +214,15 @@ impl Reader {
         let reader = Arc::clone(self);
         let file = Arc::clone(file);
         tokio::spawn(async move {
-            for (key, place) in reader.extents(&file, range).await.unwrap_or_default() {
+            for (id, place) in reader.extents(&file, range).await.unwrap_or_default() {
                 if reader.fetching.available_permits() > 0 {
-                    drop(reader.begin(&file, key, place));
+                    drop(reader.begin(&file, id, place));
                 }
             }
         });
     }
 
-    /// The leaves or windows that overlap a range.
+    /// The leaves that overlap a range.
     async fn extents(self: &Arc<Self>, file: &Entry, range: Range<u64>) -> Result<Vec<Extent>> {
         if range.is_empty() {
             return Ok(Vec::new());
@@ -266,22 +235,16 @@ impl Reader {
         let mut extents: Vec<Extent> = Vec::new();
         loop {
             let leaves = std::iter::from_fn(|| walk.poll_leaf());
-            extents.extend(leaves.map(|leaf| (Key::Chunk(leaf.id), leaf.offset..leaf.offset + leaf.size)));
+            extents.extend(leaves.map(|leaf| (leaf.id, leaf.offset..leaf.offset + leaf.size)));
             let Some(node) = walk.poll_wanted() else { return Ok(extents) };
             let offset = extents.last().map_or(range.start, |(_, place)| place.end);
-            let FetchedBytes::Chunk(node) = self.get(file, Key::Chunk(node), offset..offset).await? else {
-                let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
-                return Ok(starts
-                    .map(|at| (Key::Window(file.cid, at), at..file.size.min(at + WINDOW)))
-                    .collect());
-            };
-            walk.handle_node(&node)?;
+            walk.handle_node(&self.get(file, node, offset..offset).await?)?;
         }
     }
 
-    /// A chunk or window of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
-    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
-        let fetched = self.begin(file, key, place).await;
+    /// A chunk of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
+    async fn get(self: &Arc<Self>, file: &Entry, id: ChunkId, place: Range<u64>) -> Result<Chunk> {
+        let fetched = self.begin(file, id, place).await;
         if fetched.as_ref().is_err_and(|error| error.is_outage()) {
             deadline::note_timeout();
         }
@@ -291,19 +254,19 @@ impl Reader {
         })
     }
 
-    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> SharedFetch {
+    fn begin(self: &Arc<Self>, file: &Entry, id: ChunkId, place: Range<u64>) -> SharedFetch {
         let memory = &mut *self.memory.lock();
-        if let Some((fetching, _)) = memory.held.get(&key) {
+        if let Some((fetching, _)) = memory.held.get(&id) {
             return fetching.clone();
         }
         let size = (place.end - place.start).max(MIN_ENTRY_BYTES);
         let reader = Arc::clone(self);
         let file = Arc::clone(file);
         let task = tokio::spawn(async move {
-            reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().remove(&key))
+            reader.fetch(&file, id, place).await.inspect_err(|_| reader.memory.lock().remove(&id))
         });
         let fetching = task.map(|ended| ended?).map(|fetched| fetched.map_err(Arc::new)).boxed().shared();
-        memory.held.insert(key, (fetching.clone(), size));
+        memory.held.insert(id, (fetching.clone(), size));
         memory.bytes += size;
         while memory.bytes > MEMORY_BYTES
             && let Some((_, (_, size))) = memory.held.remove_lru()
@@ -313,22 +276,20 @@ impl Reader {
         fetching
     }
 
-    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
+    async fn fetch(self: &Arc<Self>, file: &FileEntry, id: ChunkId, place: Range<u64>) -> Result<Chunk> {
         let _permit = self.fetching.acquire().await?;
         let reader = Arc::clone(self);
-        if let Key::Chunk(id) = key
-            && self.cache.has(id)
+        if self.cache.has(id)
             && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
         {
-            return Ok(FetchedBytes::Chunk(chunk));
+            return Ok(chunk);
         }
-        let download = || self.download(file, key, place.clone());
+        let download = || self.download(file, id, place.clone());
         let is_collected = self.collected.lock().contains_key(&file.etag);
-        let fetched = if is_collected { download().await } else { Retry::default().ask(download).await }?;
+        let chunk = if is_collected { download().await } else { Retry::default().ask(download).await }?;
         // Very large files bypass the disk cache: they would evict everything, including their own start before it is
         // reread.
-        if let FetchedBytes::Chunk(chunk) = &fetched
-            && file.size <= self.cache.capacity / 2
+        if file.size <= self.cache.capacity / 2
             && let Ok(permit) = Arc::clone(&self.caching).try_acquire_owned()
         {
             let reader = Arc::clone(self);
@@ -338,26 +299,16 @@ impl Reader {
                 drop(permit);
             });
         }
-        Ok(fetched)
+        Ok(chunk)
     }
 
-    async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
+    async fn download(&self, file: &FileEntry, id: ChunkId, place: Range<u64>) -> Result<Chunk> {
         let remote = Remote::listed(file);
         self.deadlines.check_online()?;
         let client = self.client.get();
         let source = Source::by(self.route, &client, &remote);
-        let id = match key {
-            Key::Chunk(id) => id,
-            Key::Window(..) => return self.unverified(file, place).await.map(FetchedBytes::Window),
-        };
         if id.codec() == Codec::DagPb {
-            return match source.manifest_node(id, place.start).await {
-                Err(error) if error.is::<NoManifest>() => {
-                    source.warn_unverified();
-                    Ok(FetchedBytes::Withheld)
-                }
-                node => node.map(FetchedBytes::Chunk),
-            };
+            return source.manifest_node(id, place.start).await;
         }
         let leaf = Leaf { id, range: place };
         let chunk = source.leaf(&leaf, leaf.range.end).await;
@@ -366,15 +317,14 @@ impl Reader {
         if is_invalid || source.has_seen_damage() {
             self.suspect.lock().insert(file.cid, ());
         }
-        chunk.map(FetchedBytes::Chunk)
+        chunk
     }
 
     /// Bytes of a version that only the node has checked.
     async fn unverified(&self, file: &FileEntry, range: Range<u64>) -> Result<Bytes> {
         let remote = Remote::listed(file);
-        let end = range.end;
         self.deadlines.check_online()?;
-        Source::by(Route::Name, &self.client.get(), &remote).unverified(range, end).await
+        Source::by(Route::Name, &self.client.get(), &remote).unverified(range).await
     }
 }
 
@@ -439,7 +389,8 @@ mod tests {
 
     #[test]
     fn passed_chunks_are_freed_unless_they_repeat() {
-        let (mut memory, key) = (Memory::new(), |at| Key::Window(ChunkId::LEAST, at));
+        let mut memory = Memory::new();
+        let key = |at: u64| ChunkId::of(Codec::Raw, &at.to_le_bytes());
         for at in 0..4 {
             memory.held.insert(key(at), (std::future::pending().boxed().shared(), 1));
             memory.bytes += 1;

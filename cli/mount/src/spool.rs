@@ -28,10 +28,6 @@ use super::store::{Attempts, Entry};
 /// The file extension of a [`Record`].
 const RECORD_EXTENSION: &str = "json";
 
-/// The name of [`Record::changed`] in the record of a copy. Version 0.3.0 would ignore the origin and publish wrong bytes, but
-/// it refuses a record without `changed`, and leaves it in place.
-const CHANGED_IN_COPY: &str = "changed_in_copy";
-
 /// The changes of one file.
 pub struct Spool {
     path: PathBuf,
@@ -59,6 +55,7 @@ pub struct Record {
     pub size: u64,
     /// Why it was not published.
     pub problem: Option<String>,
+    /// Stored records of copies may have it under the alias.
     #[serde(alias = "changed_in_copy")]
     pub changed: Vec<Range<u64>>,
     pub attempts: Attempts,
@@ -124,14 +121,7 @@ impl Spool {
     /// Syncs the spool and writes its record, so that it survives this process and a power cut.
     pub fn persist(&mut self, record: &Record) -> io::Result<()> {
         self.file.sync_all()?;
-        let mut json = serde_json::to_value(record)?;
-        if record.origin.is_some()
-            && let Some(fields) = json.as_object_mut()
-            && let Some(changed) = fields.remove("changed")
-        {
-            fields.insert(CHANGED_IN_COPY.to_owned(), changed);
-        }
-        state::save(&self.path.with_extension(RECORD_EXTENSION), &json)?;
+        state::save(&self.path.with_extension(RECORD_EXTENSION), record)?;
         self.is_persisted = true;
         Ok(())
     }
@@ -302,25 +292,25 @@ pub mod tests {
     }
 
     #[test]
-    fn only_the_record_of_a_copy_lacks_a_field_that_0_3_0_requires() -> Result<()> {
-        for origin in [None, Some(entry("film", 9))] {
-            let place = tempfile::tempdir()?;
-            let mut spool = Spool::new(place.path(), 9)?;
-            let record = Record {
-                path: "copy".to_owned(),
-                base: None,
-                origin,
-                mode: 0o644,
-                mtime: String::new(),
-                size: 9,
-                problem: None,
-                changed: vec![1..2, 4..6],
-                attempts: Attempts::default(),
-            };
-            spool.persist(&record)?;
-            let json: serde_json::Value =
-                serde_json::from_slice(&fs::read(spool.path.with_extension(RECORD_EXTENSION))?)?;
-            assert_eq!(json.get("changed").is_none(), record.origin.is_some());
+    fn the_stored_record_of_a_copy_is_read_under_both_names_of_its_ranges() -> Result<()> {
+        let place = tempfile::tempdir()?;
+        let mut spool = Spool::new(place.path(), 9)?;
+        let record = Record {
+            path: "copy".to_owned(),
+            base: None,
+            origin: Some(entry("film", 9)),
+            mode: 0o644,
+            mtime: String::new(),
+            size: 9,
+            problem: None,
+            changed: vec![1..2, 4..6],
+            attempts: Attempts::default(),
+        };
+        spool.persist(&record)?;
+        let path = spool.path.with_extension(RECORD_EXTENSION);
+        let json = fs::read_to_string(&path)?;
+        for name in ["changed", "changed_in_copy"] {
+            fs::write(&path, json.replace("changed", name))?;
             let (_, read) = Spool::load_persisted(place.path())?.remove(0);
             assert_eq!(read.changed, record.changed);
             assert_eq!(read.origin, record.origin);

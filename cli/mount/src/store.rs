@@ -318,7 +318,7 @@ impl Store {
             if let Some(space) = space {
                 return Some((space.used.saturating_add(space.free), space.free));
             }
-            // An older node, or a key that may not see usage: only the size of the disks is known.
+            // A key that may not see usage knows only the size of the disks.
             let copies = members.len().min(roster?.replication_factor.into()).max(1) as u64;
             let all = members.iter().map(|member| member.capacity / copies).fold(0, u64::saturating_add);
             let used = members.iter().map(|member| member.used / copies).fold(0, u64::saturating_add);

@@ -19,13 +19,6 @@ pub enum Notice {
         /// What is unknown.
         problem: String,
     },
-    /// The file was read without the checksums of its manifest.
-    #[error("{name} is not verified against its CID: {problem}")]
-    Unverified {
-        name: Name,
-        /// Why the manifest is not available.
-        problem: String,
-    },
     /// A chunk did not match its CID, and a second request brought the right bytes.
     #[error(
         "a part of {name} arrived damaged and was fetched again: if this repeats, run `kepler verify --all`"

@@ -54,22 +54,16 @@ pub enum Snapshot {
         name: Option<String>,
     },
     /// List the snapshots of a folder, of its subfolders and of the folders that contain it.
-    #[command(
-        alias = "ls",
-        after_help = "Example:
-  kepler snapshot list photos"
-    )]
+    #[command(after_help = "Example:
+  kepler snapshot list photos")]
     List {
         /// The folder [default: everything].
         #[arg(value_parser = prefix::path)]
         folder: Option<String>,
     },
     /// Delete a snapshot. Versions that only it kept expire by the folder's policy.
-    #[command(
-        alias = "rm",
-        after_help = "Example:
-  kepler snapshot delete photos before-cleanup"
-    )]
+    #[command(after_help = "Example:
+  kepler snapshot delete photos before-cleanup")]
     Delete {
         /// The folder; / is the whole store.
         #[arg(value_parser = prefix::path)]

@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn global_flags_work_on_both_sides_of_a_command_with_headings() {
-        for line in ["kepler --json --url u sync a b", "kepler sync a b --json --node u"] {
+        for line in ["kepler --json --url u sync a b", "kepler sync a b --json --url u"] {
             let args = parse(line.split(' ').map(OsString::from).collect()).expect(line);
             assert!(args.json && args.url.as_deref() == Some("u"), "{line}");
         }

@@ -2,12 +2,12 @@
 
 use std::io::IsTerminal as _;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use kepler_protocol::api::endpoint::{
     AddAlert, AddEmailAlert, ListAlerts, MuteKey, RemoveAlert, TestAlert, UnmuteKey,
 };
 use kepler_protocol::api::{AlertInfo, AlertList, NewAlert, NewEmailAlert};
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, period, table};
 use serde_json::json;
 
@@ -97,10 +97,7 @@ async fn add_email(client: &Client, flags: EmailFlags, after_secs: Option<u64>) 
     new.user = flags.user;
     new.from = flags.from;
     new.after_secs = after_secs;
-    match client.call_with(AddEmailAlert, &new).send().await {
-        Err(error) if error.status() == Some(404) => bail!("this node cannot send e-mail: upgrade it first"),
-        added => added,
-    }
+    client.call_with(AddEmailAlert, &new).send().await
 }
 
 /// `None` for a server that needs no login.

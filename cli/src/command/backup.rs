@@ -70,7 +70,7 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
 
 async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     let options = flags.options();
-    let AddBackup { name, target, password_file, every, append_only, sample, .. } = flags;
+    let AddBackup { name, target, password_file, every, append_only, .. } = flags;
     let s3 = secrets::credentials(&target)?;
     let is_bucket = s3.is_some();
     let every_secs = every.map(|every| every.as_secs());
@@ -100,23 +100,7 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     };
     let secrets = BackupSecrets { password, s3 };
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added = match client
-        .call_with(endpoint::AddBackup, &BackupSetup { backup: new, options })
-        .send()
-        .await
-    {
-        Err(error) if format!("{error:#}").contains("unknown field `options`") => {
-            bail!(
-                "this node's release has no --exclude, --keep-…, --bandwidth, --sample or --take-over: upgrade it"
-            )
-        }
-        added => added?,
-    };
-    // A node of 0.3.0 ignores an option that it does not know.
-    if added.options.sample_percent != sample {
-        remove(client, &name).await?;
-        bail!("this node's release has no --sample: upgrade it");
-    }
+    let added = client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await?;
     for warning in added.warnings.iter().filter(|warning| !shown_warnings.contains(warning)) {
         output.note(warning);
     }
@@ -150,8 +134,6 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
 async fn check_proposal(client: &Client, proposal: &BackupProposal) -> Result<BackupCheck> {
     secrets::check_target(client, &proposal.target).await?;
     match client.call_with(CheckNewBackup, proposal).send().await {
-        // An older node can check only the target's form.
-        Err(error) if error.status() == Some(404) => Ok(BackupCheck::default()),
         // The machine with the disk is down.
         Err(error) if error.status() == Some(424) => Err(Failure::Unavailable(error.to_string()).into()),
         checked => checked,
@@ -189,22 +171,12 @@ fn sample_traffic(backup: &BackupInfo) -> String {
 }
 
 async fn set(client: &Client, output: &Output, name: String, change: &BackupChange) -> Result<()> {
-    match client.call_with(ChangeBackup { name }, change).send().await {
-        Err(error) if error.status() == Some(405) => {
-            bail!("this node's release cannot change a backup: upgrade it")
-        }
-        changed => output.print(&changed?, status::describe),
-    }
+    output.print(&client.call_with(ChangeBackup { name }, change).send().await?, status::describe)
 }
 
 async fn cancel(client: &Client, output: &Output, name: String) -> Result<()> {
     let before = status::find(client, Some(&name)).await?.remove(0);
-    let after = match client.call(CancelBackupTasks { name: name.clone() }).send().await {
-        Err(error) if error.status() == Some(404) => {
-            bail!("this node's release cannot cancel a task: upgrade it")
-        }
-        after => after?,
-    };
+    let after = client.call(CancelBackupTasks { name: name.clone() }).send().await?;
     output.print(&after, |after| {
         if after.revision == before.revision {
             format!("{name} has no task to cancel")

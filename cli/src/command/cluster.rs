@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
+use kepler_protocol::api::endpoint::{GetCluster, GetStatus, GetSummary};
 use kepler_protocol::api::{Cluster, LinkPath, MachineState, MemberInfo, Summary};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
@@ -11,7 +11,6 @@ use kepler_terminal::output::{Output, count, limit, list, size, table, table_wit
 use serde_json::json;
 
 use super::caller::reads_everything;
-use super::health::fetch_summary;
 
 /// Stands in for the counts and sizes that a node hides from a key.
 pub const USAGE_HIDDEN: &str = "usage is shown only to a key that may read everything";
@@ -79,10 +78,8 @@ async fn summary_for_table(client: &Client, output: &Output) -> Option<Summary> 
     if output.is_json() {
         return None;
     }
-    match tokio::time::timeout(SUMMARY_WITHIN, fetch_summary(client)).await {
-        Ok(Ok(Some(report))) => Some(report.summary),
-        _ => None,
-    }
+    let report = tokio::time::timeout(SUMMARY_WITHIN, client.call(GetSummary).send()).await;
+    Some(report.ok()?.ok()?.summary)
 }
 
 /// Such as `alive` or `alive,unfit`. It has no space, so that scripts can split the columns.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::endpoint::{ChangeDisk, ChangeMemberDisk, ListDisks, ListMemberDisks};
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
 use kepler_protocol::node_id::NodeId;
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size, table_with_optional, word};
 
 use crate::args::{Disk, DiskFlags};
@@ -49,7 +49,7 @@ struct DiskHost<'a> {
 impl DiskHost<'_> {
     async fn list(&self) -> Result<NodeDisks> {
         match self.machine {
-            Some(node) => self.client.call(ListMemberDisks { node }).send().await.map_err(explain_old_node),
+            Some(node) => self.client.call(ListMemberDisks { node }).send().await,
             None => self.client.call(ListDisks).send().await,
         }
     }
@@ -57,12 +57,7 @@ impl DiskHost<'_> {
     async fn change(&self, action: DiskAction, disk: &str, force: bool) -> Result<NodeDisks> {
         let request = DiskRequest { action, disk: disk.to_owned(), force };
         if let Some(node) = self.machine {
-            return self
-                .client
-                .call_with(ChangeMemberDisk { node }, &request)
-                .send()
-                .await
-                .map_err(explain_old_node);
+            return self.client.call_with(ChangeMemberDisk { node }, &request).send().await;
         }
         // With failover, another node's disk at the same path could be changed.
         if !self.client.nodes.is_one_machine() {
@@ -72,16 +67,6 @@ impl DiskHost<'_> {
         }
         self.client.call_with(ChangeDisk, &request).send().await
     }
-}
-
-/// A node of 0.3.0 has no route for other members' disks.
-fn explain_old_node(error: anyhow::Error) -> anyhow::Error {
-    if error.problem().is_some_and(|problem| problem.detail.starts_with("no such path")) {
-        return anyhow!(
-            "this node's release has no --machine: upgrade it, or give that machine's address with --url"
-        );
-    }
-    error
 }
 
 async fn await_drain(

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::folders::is_granted;
 use super::history::policy;
 
-/// The names on a page of an earlier release.
+/// The names on a page of a listing that stands in for sums.
 const PAGE: u16 = 1000;
 
 #[derive(Serialize)]
@@ -88,7 +88,7 @@ pub async fn run(
     let prefix = in_folder(folder);
     let folders = match policy::usage(client, &prefix, depth).await {
         Err(error) if !with_history => {
-            // The node may predate history, and share links may not see it.
+            // Share links may not see history.
             if !matches!(error.status(), Some(401 | 403 | 404)) {
                 output.note(&format!("history is not shown: {error}"));
             }
@@ -120,7 +120,7 @@ pub async fn run(
     if found { Ok(()) } else { Err(no_such(folder)) }
 }
 
-/// A page of sums. A node of an earlier release cannot sum, so a page of its names stands in. Both have the same cursors.
+/// A page of sums. If the key may not ask for them, a page of its names stands in. Both have the same cursors.
 async fn sizes(client: &Client, prefix: &str, depth: usize, after: Option<String>) -> Result<FolderSizes> {
     let request =
         ListFolderSizes { folder: Some(prefix.to_owned()), depth: Some(depth), after: after.clone() };

@@ -67,26 +67,25 @@ pub async fn is_granted(client: &Client, folder: &str) -> Result<bool> {
     Ok(page.prefixes.contains(&in_folder(name)))
 }
 
-/// Copies or moves a folder, and returns how many names it had, including those that were done `before`.
+/// Copies or moves a folder, and returns how many names it had.
 pub async fn relocate(
     client: &Client,
     output: &Output,
     request: &FolderRequest,
     copies: bool,
-    before: u64,
 ) -> Result<u64> {
     let verb = if copies { "copied" } else { "moved" };
     let call = || match copies {
         true => client.call_with(CopyFolder, request),
         false => client.call_with(MoveFolder, request),
     };
-    change(client, output, &request.from, verb, before, BTreeSet::new(), call).await
+    change(client, output, &request.from, verb, BTreeSet::new(), call).await
 }
 
 /// Deletes a folder with all that is in it, and says how many names it had.
 pub async fn delete(client: &Client, output: &Output, folder: &Name) -> Result<u64> {
     let files = if output.is_json() { files_in(client, folder).await? } else { BTreeSet::new() };
-    change(client, output, folder, "deleted", 0, files, || client.call(DeleteFolder { name: folder.clone() }))
+    change(client, output, folder, "deleted", files, || client.call(DeleteFolder { name: folder.clone() }))
         .await
 }
 
@@ -109,7 +108,6 @@ async fn change<'a>(
     output: &Output,
     folder: &Name,
     verb: &str,
-    mut before: u64,
     mut deleted: BTreeSet<Name>,
     call: impl Fn() -> Call<'a, Lines<FolderLine>>,
 ) -> Result<u64> {
@@ -117,6 +115,8 @@ async fn change<'a>(
     // The first failure after which the folder may have changed.
     let mut broken = None;
     let mut has_begun = false;
+    // The names that interrupted attempts have done.
+    let mut before = 0;
     for _ in 0..client.nodes.count() {
         let node = client.nodes.current();
         bar.set_position(0);

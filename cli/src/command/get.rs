@@ -125,7 +125,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
 }
 
 fn options(get: &Get) -> Options {
-    Options { similar: None, needs_proof: get.cid.is_some(), salvage: get.salvage }
+    Options { similar: None, salvage: get.salvage }
 }
 
 /// Writes a file to standard output, a pipe or a device. Holes can only be reported as an error there.

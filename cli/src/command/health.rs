@@ -5,10 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use indicatif::HumanDuration;
 use kepler_protocol::api::endpoint::{GetHealth, GetStatus, GetSummary};
-use kepler_protocol::api::{
-    Cluster, Health, HealthStatus, NodeHealth, SettingsSource, Summary, SummaryReport,
-};
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_protocol::api::{Cluster, Health, HealthStatus, NodeHealth, SettingsSource, Summary};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, is_terminal, size, table, visible};
 
 /// How often the cluster is asked while it is watched.
@@ -58,36 +56,26 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
     }
 }
 
-/// `None` from a node of release 0.3.0 or earlier.
-pub async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
-    match client.call(GetSummary).send().await {
-        Err(error) if error.status() == Some(404) => Ok(None),
-        report => report.map(Some),
-    }
-}
-
 /// The summary, if a member gossips but counts as silent, as an unfit one does. It only explains, so a failure is `None`.
 pub async fn explain_silence(client: &Client, cluster: &Cluster, health: &Health) -> Option<Summary> {
     let is_silent = |id| health.nodes.iter().any(|node| node.node == id && !node.answered);
     if !cluster.members.iter().any(|member| member.status.is_running() && is_silent(member.id)) {
         return None;
     }
-    Some(fetch_summary(client).await.ok()??.summary)
+    Some(client.call(GetSummary).send().await.ok()?.summary)
 }
 
 /// Where the settings of the answering node are changed. It only words advice, so a failure is `None`.
 pub async fn fetch_settings_source(client: &Client) -> Option<SettingsSource> {
     let status = client.call(GetStatus).send().await.ok()?;
-    let report = fetch_summary(client).await.ok()??;
+    let report = client.call(GetSummary).send().await.ok()?;
     report.summary.machines.iter().find(|machine| machine.id == status.id)?.settings_source
 }
 
 /// A terminal gets the summary's wording, in which a machine that stopped cleanly is switched off and not dead.
 pub async fn fetch_health(client: &Client) -> Result<Health> {
-    if is_terminal()
-        && let Some(report) = fetch_summary(client).await?
-    {
-        return Ok(report.health);
+    if is_terminal() {
+        return Ok(client.call(GetSummary).send().await?.health);
     }
     client.call(GetHealth).send().await
 }

@@ -14,7 +14,7 @@ use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
 use kepler_terminal::confirm::{is_interactive, require_yes};
-use kepler_terminal::output::{Output, complain, visible};
+use kepler_terminal::output::{Output, complain};
 use serde_json::json;
 
 use super::caller::rights;
@@ -107,7 +107,7 @@ pub async fn login(
     Ok(())
 }
 
-/// An earlier release cannot answer, which is no reason to fail a login.
+/// It only words a note, so a failed request is no reason to fail a login.
 async fn has_lost_second_factor(client: &Client) -> bool {
     client.call(ListSecondFactors).send().await.is_ok_and(|factors| factors.removed_by_reset)
 }
@@ -134,10 +134,9 @@ async fn pin_if_possible(
             "TLS does not reach the node, as behind a proxy".to_owned()
         }
         Err(error) if error.is_outage() && url == login.url => return Err(error),
+        // A proxy may want a login of its own, or pass only some paths on.
         Err(error) if matches!(error.status(), Some(401 | 404)) => {
-            let advice =
-                if expected.is_some() { "" } else { "; log in again once all machines are upgraded" };
-            format!("the server offers no certificate{advice}")
+            "the server offers no certificate".to_owned()
         }
         Err(error) => format!("{error:#}"),
     };
@@ -188,12 +187,8 @@ async fn ask_without_key(login: &Login) -> Result<Option<Problem>> {
 
 /// Whether the node refuses plain HTTP.
 async fn needs_https(login: &Login) -> Result<bool> {
-    let Some(refusal) = ask_without_key(login).await? else { return Ok(false) };
-    Ok(match refusal.reason {
-        Some(reason) => reason == "https-only",
-        // The words of releases before 0.5.0.
-        None => refusal.detail.contains("write https://"),
-    })
+    let refusal = ask_without_key(login).await?;
+    Ok(refusal.is_some_and(|refusal| refusal.reason.as_deref() == Some("https-only")))
 }
 
 /// A client of the node at the typed address, unless another node had that address at the login.

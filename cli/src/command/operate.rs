@@ -13,7 +13,7 @@ use kepler_protocol::api::{
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
-use kepler_requests::{Client, ErrorExt as _, Failure, LineReader, has_open_gateway};
+use kepler_requests::{Client, Failure, LineReader, has_open_gateway};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, size};
 use serde_json::{Value, json};
@@ -55,16 +55,11 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
     let rejoining = if lost { awaiting_readmission(client, nodes).await } else { Vec::new() };
-    let request = async |node: Vec<NodeId>| client.call(ForgetNode { node, lost }).send().await;
-    let together = match request(nodes.to_vec()).await {
-        // An earlier release takes one member at a time.
-        Err(error) if !lost && nodes.len() > 1 && error.status() == Some(400) => None,
-        accepted => Some(accepted?),
-    };
+    let accepted = client.call(ForgetNode { node: nodes.to_vec(), lost }).send().await?;
     for node in nodes.iter().filter(|node| !rejoining.contains(node)) {
         warn_of_secrets(output, *node);
     }
-    if let Some(answer) = together.as_ref().and_then(|accepted| accepted.nodes.first())
+    if let Some(answer) = accepted.nodes.first()
         && let Some(cause) = &answer.detail
     {
         anyhow::bail!(Failure::Unavailable(format!(
@@ -72,19 +67,16 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
             answer.node
         )));
     }
-    if lost && let Some(accepted) = &together {
+    if lost {
         let mut what = "the remaining members now form the cluster".to_owned();
         for node in rejoining {
             what += &format!("; {node} rejoins by itself");
         }
-        return report(output, accepted, &what);
+        return report(output, &accepted, &what);
     }
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
-        match &together {
-            Some(accepted) => report(output, accepted, &what)?,
-            None => report(output, &request(vec![*node]).await?, &what)?,
-        }
+        report(output, &accepted, &what)?;
     }
     Ok(())
 }

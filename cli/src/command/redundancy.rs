@@ -30,13 +30,6 @@ const AWAY: Duration = Duration::from_secs(60);
 /// Shows the redundancy, or plans and changes it.
 pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> {
     let asked = GetRedundancy { fit: flags.fit, ..setting(&flags.scheme)? };
-    if asked.copies.is_some() || asked.fit {
-        let present = client.call(GetRedundancy::default()).send().await?;
-        ensure!(
-            present.outlook.is_some(),
-            "the node runs a release that cannot do this: upgrade every member first"
-        );
-    }
     let mut status = client.call(asked.clone()).send().await?;
     let plan = status.plan.clone();
     let to = asked.to.unwrap_or(status.redundancy);
@@ -173,7 +166,7 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
     Ok(status)
 }
 
-/// While a member of an earlier release keeps the voters from being raised, a scheme can survive more lost nodes than listings and writes do.
+/// A scheme can survive more lost nodes than the majority that listings and writes need.
 fn majority_note(status: &RedundancyStatus) -> Option<String> {
     let lost = status.tolerates as u64;
     let minority =

@@ -1,20 +1,13 @@
 //! `kepler cp` and `mv`.
 
-use std::cmp::Ordering;
-use std::pin::pin;
-
-use anyhow::{Context as _, Result};
-use futures::TryStreamExt as _;
-use futures::stream::FuturesUnordered;
+use anyhow::Result;
 use kepler_protocol::api::endpoint::{CopyFile, Json, MoveFile};
-use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
-use kepler_protocol::file_meta::pinned;
+use kepler_protocol::api::{CopyRequest, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
 use kepler_requests::{Call, Cause, Client, Condition, ErrorExt as _, Failure};
 use kepler_terminal::confirm::{Confirm, Policy};
 use kepler_terminal::output::Output;
-use kepler_transfer::TRANSFERS;
 
 use super::caller::reads_everything;
 use super::folders::{self, is_there};
@@ -143,7 +136,7 @@ async fn file(
     output.print(&receipt, |receipt| describe_as(if copies { "copied to" } else { "moved to" }, receipt))
 }
 
-/// The call that copies or moves one file. The durability is in its body, where every release reads it.
+/// The call that copies or moves one file.
 fn call<'a>(client: &'a Client, request: &CopyRequest, copies: bool) -> Call<'a, Json<Receipt>> {
     match copies {
         true => client.call_with(CopyFile::default(), &request.clone().into()),
@@ -166,78 +159,9 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
             };
         }
     }
-    let mut request = FolderRequest { from, to, overwrite: asks || confirm.policy() == Policy::Replace };
-    let names = match folders::relocate(client, output, &request, copies, 0).await {
-        // An older node refuses the field with 400, and a node beside older members refuses the job with 409.
-        Err(error) if request.overwrite && matches!(error.status(), Some(400 | 409)) => {
-            request.overwrite = false;
-            let replaced = replace_files(client, copy, &request.from, &request.to, copies).await?;
-            // A copied file is still in the source, and is counted with the others.
-            folders::relocate(client, output, &request, copies, if copies { 0 } else { replaced }).await?
-        }
-        names => names?,
-    };
+    let request = FolderRequest { from, to, overwrite: asks || confirm.policy() == Policy::Replace };
+    let names = folders::relocate(client, output, &request, copies).await?;
     if names == 0 { Err(no_such(&copy.from)) } else { Ok(()) }
-}
-
-/// Replaces the files in `to` that `from` has too, one by one, for a cluster that cannot do so itself. Returns how many.
-async fn replace_files(client: &Client, copy: &Copy, from: &Name, to: &Name, copies: bool) -> Result<u64> {
-    if from.as_str().starts_with(to.as_str()) || to.as_str().starts_with(from.as_str()) {
-        // What one file replaced could be another that is yet to go: nodes refuse that, name by name.
-        return Ok(0);
-    }
-    let replace = async |from: Name, to: Name| {
-        let request = CopyRequest {
-            from: Some(from),
-            version: None,
-            cid: None,
-            content_type: None,
-            to,
-            durability: copy.durability.into(),
-        };
-        match call(client, &request, copies).send().await {
-            // Somebody deleted it meanwhile.
-            Err(error) if Cause::of(&error) == Cause::NotFound => Ok(0),
-            sent => sent.map(|_| 1).with_context(|| format!("replace {}", request.to)),
-        }
-    };
-    let mut running = FuturesUnordered::new();
-    let mut replaced = 0;
-    let mut theirs = pin!(client.files(to.as_str()));
-    let mut ours = pin!(client.files(from.as_str()));
-    let mut old = theirs.try_next().await?;
-    let mut new = if old.is_some() { ours.try_next().await? } else { None };
-    while let (Some(there), Some(file)) = (&old, &new) {
-        match below(file, from).cmp(&below(there, to)) {
-            Ordering::Less => new = ours.try_next().await?,
-            Ordering::Greater => old = theirs.try_next().await?,
-            Ordering::Equal => {
-                if running.len() == TRANSFERS {
-                    replaced += running.try_next().await?.unwrap_or(0);
-                }
-                if !file.name.is_folder() && !is_same(file, there) {
-                    running.push(replace(file.name.clone(), there.name.clone()));
-                }
-                new = ours.try_next().await?;
-            }
-        }
-    }
-    while let Some(one) = running.try_next().await? {
-        replaced += one;
-    }
-    Ok(replaced)
-}
-
-/// The name of a file in a folder.
-fn below<'a>(file: &'a FileEntry, folder: &Name) -> Option<&'a str> {
-    file.name.as_str().strip_prefix(folder.as_str())
-}
-
-/// Whether nothing is lost where one replaces the other.
-fn is_same(a: &FileEntry, b: &FileEntry) -> bool {
-    a.cid == b.cid
-        && a.content_type == b.content_type
-        && pinned::without(&a.attributes) == pinned::without(&b.attributes)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 mod screen;
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, ListQuotas};
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, GetSummary, ListQuotas};
 use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota, Summary};
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, is_terminal, size};
@@ -12,7 +12,7 @@ use serde::Serialize;
 pub use self::screen::remedy_lines;
 use super::caller::reads_everything;
 use super::cluster::{USAGE_HIDDEN, member_table};
-use super::health::{explain_silence, fetch_summary, spoken};
+use super::health::{explain_silence, spoken};
 
 /// Notes are shown until there are this many reasons. Faults are all shown.
 const REASONS: usize = 3;
@@ -33,7 +33,8 @@ struct Report {
 
 /// Prints it. Unlike `kepler health`, it exits with 0 whenever a node answers.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let report = if is_terminal() || output.is_json() { fetch_summary(client).await? } else { None };
+    let report =
+        if is_terminal() || output.is_json() { Some(client.call(GetSummary).send().await?) } else { None };
     let cluster = client.call(GetCluster).send().await?;
     let shows_usage = reads_everything(client).await;
     let mut quotas = Vec::new();
@@ -93,7 +94,7 @@ fn missing_safeguards(health: &Health) -> Vec<String> {
 
 fn reasons(health: &Health) -> Vec<String> {
     let all = &health.reasons;
-    // Notes come last. An older node lists no problems, so each of its reasons may be a fault.
+    // Notes come last.
     let notes = health.problems.iter().rev().take_while(|problem| !problem.needs_attention()).count();
     let shown = all.len().saturating_sub(notes).max(REASONS);
     let more = all.len().saturating_sub(shown);
@@ -116,7 +117,5 @@ mod tests {
         assert_eq!(reasons(&health), ["a", "x", "y"]);
         health.add_problems(["b", "c", "d"].map(fault));
         assert_eq!(reasons(&health), ["a", "b", "c", "d", "and 2 more: see `kepler health`"]);
-        health.problems.clear();
-        assert_eq!(reasons(&health), health.reasons);
     }
 }

@@ -38,8 +38,6 @@ fn text(tasks: &Tasks) -> String {
     for member in &tasks.nodes {
         if !member.answered {
             lines.push(format!("{} did not answer", member.node));
-        } else if member.tasks.is_empty() {
-            lines.push(format!("{} runs an earlier release, which does not list its tasks", member.node));
         }
     }
     lines.join("\n")
@@ -71,9 +69,7 @@ mod tests {
             ..TaskStatus::default()
         };
         let member = |id: &str, answered, tasks| NodeTasks { node: id.parse().unwrap(), answered, tasks };
-        Tasks {
-            nodes: vec![member("a", true, vec![task]), member("b", false, vec![]), member("c", true, vec![])],
-        }
+        Tasks { nodes: vec![member("a", true, vec![task]), member("b", false, vec![])] }
     }
 
     #[test]
@@ -83,17 +79,10 @@ mod tests {
     }
 
     #[test]
-    fn the_table_has_the_last_error_and_names_the_members_without_tasks() {
+    fn the_table_has_the_last_error_and_names_the_silent_members() {
         let text = text(&with_state(TaskState::Failing));
         let lines: Vec<String> =
             text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        assert_eq!(
-            lines[1..],
-            [
-                "a backups failing - 1970-01-01T00:00:00.000Z no room",
-                "b did not answer",
-                "c runs an earlier release, which does not list its tasks"
-            ]
-        );
+        assert_eq!(lines[1..], ["a backups failing - 1970-01-01T00:00:00.000Z no room", "b did not answer",]);
     }
 }

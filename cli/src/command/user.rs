@@ -124,11 +124,7 @@ async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>
 async fn list(client: &Client, output: &Output) -> Result<()> {
     let (Users { users }, Quotas { quotas }) =
         futures::try_join!(client.call(ListUsers).send(), client.call(ListQuotas).send())?;
-    let factors = match client.call(ListSecondFactors).send().await {
-        // Releases before 0.5.0 have no second factors.
-        Err(error) if error.status() == Some(404) => Vec::new(),
-        answer => answer?.factors,
-    };
+    let factors = client.call(ListSecondFactors).send().await?.factors;
     let entry = |user: UserInfo| {
         let has_second_factor = factors.iter().any(|factor| factor.user == user.name);
         UserListEntry { user, has_second_factor }

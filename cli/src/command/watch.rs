@@ -70,11 +70,6 @@ impl Watch<'_> {
                 self.cursor = None;
                 Ok(())
             }
-            // The node is of a release without the change feed.
-            Err(error) if error.status() == Some(404) => {
-                self.cursor = None;
-                self.follow_events().await
-            }
             Err(error) => Err(error),
         }
     }

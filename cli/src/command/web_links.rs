@@ -113,10 +113,10 @@ impl Base {
     }
 }
 
-/// How the cluster is reached at home. It is empty if the node's release or the key cannot tell.
+/// How the cluster is reached at home. It is empty if the key may not ask.
 pub async fn home_address(client: &Client) -> Result<AddressInfo> {
     match client.call(GetAddress).send().await {
-        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(AddressInfo::default()),
+        Err(error) if matches!(error.status(), Some(401 | 403)) => Ok(AddressInfo::default()),
         answer => answer,
     }
 }
@@ -157,13 +157,13 @@ pub async fn open(client: &Client, output: &Output) -> Result<()> {
     Ok(())
 }
 
-/// Whether a key was made while one of two machines was off. A node that cannot tell makes no such keys.
+/// Whether a key was made while one of two machines was off.
 pub async fn is_temporary(client: &Client, key: &KeyId) -> bool {
     let info = client.call(GetLogin { key: Some(key.clone()) }).send().await;
     info.is_ok_and(|info| info.read_only_until.is_some())
 }
 
-/// Whether the caller is an admin of a cluster without users. A node that cannot tell has no page for the first run either.
+/// Whether the caller is an admin of a cluster without users.
 async fn is_first_run(client: &Client) -> bool {
     client.call(GetSetup).send().await.is_ok_and(|state| !state.has_users)
         && super::caller::of(client).await.may_all(Right::Admin, "")

@@ -46,12 +46,18 @@ fn no_clobber_says_that_the_file_exists() {
 
 #[test]
 fn a_command_that_an_older_node_lacks_advises_an_upgrade() {
-    let detail = "no such path: GET / lists the routes";
-    let unknown = json!({ "type": "not-found", "title": "", "status": 404, "detail": detail });
-    let (home, url) = (tempfile::tempdir().expect("a folder"), http::start(move |_| answer(404, &unknown)));
-    let error = error(home.path(), &url, "oidc status");
-    assert!(error["error"].to_string().contains("upgrade it"), "{error}");
-    assert_eq!(error["exit"], 3);
+    for (status, detail, exit) in [
+        (404, "no such path: GET / lists the routes", 3),
+        (400, "unknown parameter \"a\": this call accepts no parameters", 1),
+        (400, "the body is not JSON like {}: unknown field `a`, there are no fields", 1),
+    ] {
+        let unknown = json!({ "type": "", "title": "", "status": status, "detail": detail });
+        let home = tempfile::tempdir().expect("a folder");
+        let url = http::start(move |_| answer(status, &unknown));
+        let error = error(home.path(), &url, "oidc status");
+        assert!(error["error"].to_string().contains("upgrade it"), "{error}");
+        assert_eq!(error["exit"], exit);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use kepler_protocol::manifest::Builder;
 use kepler_requests::Client;
 use tokio::task::spawn_blocking;
 
-use crate::download::{Leaf, Manifest, NoManifest, ReplacedVersionError, Source, read_bytes};
+use crate::download::{Leaf, Manifest, ReplacedVersionError, Source, read_bytes};
 use crate::hashing::verify;
 use crate::read_ahead::ReadAhead;
 use crate::remote::Remote;
@@ -72,7 +72,7 @@ async fn next_leaf_within(manifest: &mut Manifest<'_>, unread: Range<u64>) -> Re
         return Ok(None);
     }
     match manifest.next_leaf().await {
-        Err(error) if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() => Ok(None),
+        Err(error) if error.is::<ReplacedVersionError>() => Ok(None),
         next => Ok(next?.filter(|leaf| leaf.range.end <= unread.end)),
     }
 }

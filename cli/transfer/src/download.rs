@@ -26,7 +26,7 @@ use kepler_requests::{ErrorExt as _, Failure};
 use tokio::task::spawn_blocking;
 
 pub use self::manifest::Manifest;
-pub use self::source::{Leaf, NoManifest, Route, Source};
+pub use self::source::{Leaf, Route, Source};
 use crate::read_ahead::ReadAhead;
 use crate::remote::Remote;
 
@@ -34,8 +34,6 @@ use crate::remote::Remote;
 pub struct Options {
     /// A local file that may have some of the chunks at the same offsets, such as the previous version. Those are not fetched.
     pub similar: Option<Arc<File>>,
-    /// Whether to fail, instead of warning, if an older node leaves the CID unconfirmed.
-    pub needs_proof: bool,
     /// Whether to go on past chunks that are unavailable.
     pub salvage: bool,
 }
@@ -152,9 +150,6 @@ impl<'a> Download<'a> {
                     self.request_leaf(leaf).await?;
                 }
                 Ok(None) => self.manifest = None,
-                Err(error) if error.is::<NoManifest>() && manifest.offset() == 0 => {
-                    manifest.guess(self.options.needs_proof).await?;
-                }
                 Err(error) if self.options.salvage && lacks_chunk(&error) => {
                     let lost = manifest.skip_lost_node().await?;
                     self.ahead.push(ready(Ok(DownloadItem::Lost(lost))));

@@ -31,21 +31,19 @@ uneven_version=$(head_of shared/film version)
 uneven_cid=$(head_of shared/film cid)
 [ "$(head_of shared/film chunks)" = 4 ] || fail 'the file is cut evenly'
 
-for node in new old; do
-  mkdir $node
-  refuses 'invalid response' through $node+content get shared/film $node/film
-  refuses 'invalid response' through $node+content get -r shared $node/tree
-  refuses 'invalid response' through $node+content sync $store $node/one-way
-  refuses 'invalid response' through $node+content sync --two-way $node/two-way $store
-  if through $node+content cat shared/film >printed 2>said; then fail 'cat succeeded'; fi
-  cmp printed <(head -c 2424K uneven)
-  # This one resumes.
-  refuses 'invalid response' through $node+content get shared/film $node/film
-  [ -z "$(find $node -name film)" ] || fail 'a damaged file got its name'
-  transfers_under 400000 through $node get shared/film $node/film --cid "$uneven_cid" --quiet
-  cmp uneven $node/film
-  ok "a flipped bit from the $node node is caught, and only its chunk is fetched again"
-done
+mkdir got
+refuses 'invalid response' through content get shared/film got/film
+refuses 'invalid response' through content get -r shared got/tree
+refuses 'invalid response' through content sync $store got/one-way
+refuses 'invalid response' through content sync --two-way got/two-way $store
+if through content cat shared/film >printed 2>said; then fail 'cat succeeded'; fi
+cmp printed <(head -c 2424K uneven)
+# This one resumes.
+refuses 'invalid response' through content get shared/film got/film
+[ -z "$(find got -name film)" ] || fail 'a damaged file got its name'
+transfers_under 400000 through none get shared/film got/film --cid "$uneven_cid" --quiet
+cmp uneven got/film
+ok "a flipped bit is caught, and only its chunk is fetched again"
 refuses 'invalid response' through manifest get shared/film film
 
 refuses 'invalid response' through content get shared/film resumed
@@ -57,15 +55,13 @@ ok 'a download goes on behind a proxy that ignores Range, or that breaks respons
 kepler put even shared/film --quiet
 kepler rm shared/film >/dev/null
 refuses 'invalid response' through content get shared/film film --version "$uneven_version"
-through new get shared/film - --version "$uneven_version" --cid "$uneven_cid" | cmp uneven
-through old get shared/film - --version "$even_version" --cid "$even_cid" | cmp even
+through none get shared/film - --version "$uneven_version" --cid "$uneven_cid" | cmp uneven
+through none get shared/film - --version "$even_version" --cid "$even_cid" | cmp even
 ok 'past versions are verified'
 
-through old get shared/film - --version "$uneven_version" --json 2>said | cmp uneven
-jq --exit-status '.type == "unverified"' said >/dev/null
-refuses 'upgrade the node' through old get shared/film film --version "$uneven_version" --cid "$uneven_cid"
-refuses 'invalid response' through old+flaky get shared/film film --version "$uneven_version"
-ok 'what an older node cannot prove is read twice, with a warning'
+refuses 'upgrade it' through old get shared/film film --version "$uneven_version"
+[ ! -e film ] || fail 'a file without a manifest was saved'
+ok 'a download fails if the node does not give the manifest'
 
 # chunk CID QUERY
 chunk() { KEPLER_TOKEN=$key api "/v1/chunks/$1?$2" --output /dev/null; }
@@ -84,10 +80,10 @@ demand_device /dev/fuse
 # Its manifest has two levels.
 compose shared/long 'range(32) | {from: "shared/film", length: 1048576}'
 compose shared/long '(range(32) | {from: "shared/long"}), {from: "shared/film"}'
-for faults in new old new+content old+content; do
+for faults in none content; do
   mkdir "drive-$faults"
   XDG_CACHE_HOME=$work/cache-$faults through $faults mount $store "drive-$faults" --read-only
-  if [[ $faults == *content ]]; then
+  if [[ $faults == content ]]; then
     refuses 'Input/output error' cp "drive-$faults/film" copied
   else
     tail -c 2424K "drive-$faults/long" | cmp <(head -c 1M even && cat even)

@@ -1,29 +1,26 @@
 """A proxy on 127.0.0.1:3100 for the node on port 3001. The first segment of a path lists its faults, joined by "+".
 
 content   flips the last bit of a file's bytes
-flaky     does that to every other answer
 cut       breaks off a file's bytes after 1.2 MiB
 forgetful answers 404 to the first request for a version with these faults
 manifest  flips the last bit of a manifest node, or of any chunk that is requested by its CID
 minority  says that no majority has answered
-old       refuses parameters of /v1/chunks, as older nodes do
+old       makes the node refuse the parameters of /v1/chunks as unknown
 rangeless ignores the header Range
 short     breaks off a file's bytes after 600 KiB
 stall     never sends an answer of 1 MiB or more
 """
 
-import itertools
 import threading
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-alternating = itertools.cycle([True, False])
 have_forgotten: set[str] = set()
 
 
 def is_damaged(faults, path):
     if path.startswith("v1/files/"):
-        return "content" in faults or ("flaky" in faults and next(alternating))
+        return "content" in faults
     return "manifest" in faults and path.startswith("v1/chunks/")
 
 

@@ -39,7 +39,7 @@ chmod +x "$folder/cargo"
 make --no-print-directory build MAKE=true CARGO="$folder/cargo" BUILT=target/debug DIST="$folder/dist" >&2 || fail "make build ended with $?"
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"/\1/p' Cargo.toml)
 [ "$("$folder/dist/kepler-node" --version)" = "kepler-node $version+dev" ] || fail "kepler-node is not $version"
-told=$("$folder/dist/kepler" version --node http://127.0.0.1:9)
+told=$("$folder/dist/kepler" version --url http://127.0.0.1:9)
 [[ $told == "kepler $version+dev,"* ]] || fail "kepler version says: $told"
 ok "make build leaves kepler-node and kepler, which answer $version"
 

@@ -19,7 +19,7 @@ pub struct ScopedPage<T> {
     pub page: T,
     /// Whether a majority confirms that no name is missing.
     pub has_majority: bool,
-    /// See [`scope_digest`](kepler_protocol::api::scope_digest). Nodes of earlier releases never send one.
+    /// See [`scope_digest`](kepler_protocol::api::scope_digest).
     pub scope: Option<String>,
 }
 

@@ -7,7 +7,6 @@ use kepler_protocol::invitation::{host_and_port, is_private_host};
 
 use super::Client;
 use crate::address;
-use crate::failure::Cause;
 use crate::login::{Login, PinnedCluster};
 
 impl Client {
@@ -63,12 +62,9 @@ impl Client {
     }
 
     /// Whether members may refuse plain HTTP from outside, so that the token must not be sent that way. This is assumed
-    /// unless the node denies it or predates automatic https.
+    /// unless the node denies it.
     pub async fn may_have_automatic_https(&self) -> bool {
-        match self.call(GetMe).send().await {
-            Ok(me) => me.automatic_https,
-            Err(error) => Cause::of(&error) != Cause::NotFound,
-        }
+        self.call(GetMe).send().await.ok().is_none_or(|me| me.automatic_https)
     }
 }
 

@@ -88,10 +88,10 @@ impl Client {
         self.saved_login.is_some()
     }
 
-    /// `None` if the node is too old to tell, or the key may not ask.
+    /// `None` if the node has not joined a cluster, or the key may not ask.
     pub async fn cluster_id(&self) -> Result<Option<String>> {
         match self.call(GetCluster).send().await {
-            Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(None),
+            Err(error) if matches!(error.status(), Some(401 | 403)) => Ok(None),
             cluster => Ok(cluster?.roster.and_then(|roster| roster.cluster_id).map(|id| id.to_string())),
         }
     }
@@ -103,7 +103,7 @@ impl Client {
             || Failure::Unavailable(format!("{} has not joined its cluster yet", self.nodes.address()));
         let cluster = match self.call(GetCluster).send().await {
             Ok(cluster) => cluster.roster.ok_or_else(not_joined)?.cluster_id,
-            Err(error) if !knows_cluster || matches!(error.status(), Some(403 | 404)) => None,
+            Err(error) if !knows_cluster || error.status() == Some(403) => None,
             Err(error) => return Err(error),
         };
         Ok(Account {

@@ -201,6 +201,7 @@ impl Client {
                 ),
             };
         }
+        advise_upgrade(&mut problem);
         Failure::Problem(Box::new(problem))
     }
 
@@ -276,4 +277,18 @@ fn with_doubt(mut failure: Failure) -> Failure {
         reason.push_str("; the request may have taken effect: check before you retry");
     }
     failure
+}
+
+/// A node that does not know a route, a parameter or a field of this client is probably older than the client.
+fn advise_upgrade(problem: &mut Problem) {
+    const ADVICE: &str = "if `kepler version` shows an older release there, upgrade it";
+    let detail = &problem.detail;
+    problem.detail = match problem.status {
+        // The node's own words are for someone who has typed a URL.
+        404 if detail.starts_with("no such path") => format!("the node does not know this request: {ADVICE}"),
+        400 if detail.starts_with("unknown parameter") || detail.contains(": unknown field `") => {
+            format!("the node does not know this request ({detail}): {ADVICE}")
+        }
+        _ => return,
+    };
 }

@@ -3,10 +3,9 @@
 use anyhow::{Context as _, Result, anyhow, bail};
 use indicatif::{ProgressBar, ProgressFinish};
 use kepler_protocol::api::{
-    BackupRestore, BackupRestoreEvent, BackupRestorePlan, BackupRestored, BackupSnapshotRestore,
-    BackupSource, endpoint,
+    BackupRestoreEvent, BackupRestorePlan, BackupRestored, BackupSnapshotRestore, endpoint,
 };
-use kepler_requests::{Client, ErrorExt as _, Failure, given};
+use kepler_requests::{Client, Failure, given};
 use kepler_terminal::output::{Output, count, size, word};
 use serde_json::json;
 
@@ -38,26 +37,8 @@ async fn follow(client: &Client, output: &Output, request: BackupSnapshotRestore
     let bar = output.progress("restoring", Some(0)).with_finish(ProgressFinish::AndClear);
     let dry_run = request.dry_run;
     let handle = |event| show(output, &bar, event, dry_run);
-    let total = match client.call_with(endpoint::RestoreBackupSnapshot, &request).open().await {
-        Err(error) if error.status() == Some(404) => {
-            let lines = client.call_with(endpoint::RestoreBackup, &for_older_node(request)?).open().await?;
-            lines.until_total(|line| handle(line.into())).await
-        }
-        lines => lines?.until_total(handle).await,
-    };
-    total.context("the restore stopped, and keeps what it has written")
-}
-
-fn for_older_node(request: BackupSnapshotRestore) -> Result<BackupRestore> {
-    let BackupSnapshotRestore { from, snapshot, path: None, to: None, replace: false, dry_run: false } =
-        request
-    else {
-        bail!("this node's release has no path, --to, --replace or --dry-run: upgrade it");
-    };
-    let BackupSource { backup: target, secrets: Some(secrets) } = from else {
-        bail!("this node's release needs the backup's target in place of its name");
-    };
-    Ok(BackupRestore { target, secrets, snapshot })
+    let lines = client.call_with(endpoint::RestoreBackupSnapshot, &request).open().await?;
+    lines.until_total(handle).await.context("the restore stopped, and keeps what it has written")
 }
 
 /// Prints a line, or returns it if it is the total.

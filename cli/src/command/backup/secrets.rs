@@ -23,8 +23,6 @@ const ATTEMPTS: usize = 3;
 /// Refuses a malformed target before a person types or copies a password for it.
 pub async fn check_target(client: &Client, target: &str) -> Result<()> {
     match client.call_with(CheckBackupTarget, &BackupTarget { target: target.to_owned() }).send().await {
-        // An older node checks it only together with the password.
-        Err(error) if error.status() == Some(404) => Ok(()),
         Err(error) if error.status() == Some(400) => Err(Failure::Usage(error.to_string()).into()),
         checked => checked,
     }

@@ -3,7 +3,7 @@
 use anyhow::{Result, anyhow, bail};
 use kepler_protocol::api::endpoint::ListBackupSnapshots;
 use kepler_protocol::api::{BackupSecrets, BackupSource, ListedBackupSnapshot};
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size, table};
 
 use super::{secrets, status};
@@ -11,12 +11,7 @@ use crate::args::{BackupRepository, BackupSnapshots};
 
 pub async fn run(client: &Client, output: &Output, flags: BackupSnapshots) -> Result<()> {
     let source = source(client, flags.from).await?;
-    let listing = match client.call_with(ListBackupSnapshots, &source).send().await {
-        Err(error) if error.status() == Some(404) => {
-            bail!("this node's release cannot list snapshots: upgrade it, or run `restic snapshots`")
-        }
-        listing => listing?,
-    };
+    let listing = client.call_with(ListBackupSnapshots, &source).send().await?;
     output.print(&listing, |listing| {
         table(["SNAPSHOT", "TIME", "FILES", "SIZE", "CLUSTER", "STATE"], listing.snapshots.iter().map(row))
     })?;

@@ -6,7 +6,6 @@ use kepler_protocol::api::{
     HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, MissingDecoder, ProblemKind,
     Status, describe_disk,
 };
-use kepler_protocol::level;
 use kepler_protocol::node_id::NodeId;
 use kepler_terminal::output::{list, size};
 
@@ -201,19 +200,6 @@ fn witnesses(failures: &[(NodeId, NodeId)], id: NodeId) -> Vec<NodeId> {
     against(id).filter(|from| against(*from).count() <= against(id).count()).collect()
 }
 
-/// A note for each member whose release does not report `what`.
-fn unreported<'a>(survey: &'a Survey, what: &'a str) -> impl Iterator<Item = Finding> + 'a {
-    let old = survey.health.nodes.iter().filter(|node| node.answered && node.host.is_none());
-    old.map(move |node| {
-        finding(
-            Severity::Note,
-            &[node.node],
-            format!("{} is too old to report its {what}", node.node),
-            "upgrade it",
-        )
-    })
-}
-
 fn clocks(survey: &Survey) -> Vec<Finding> {
     let mut findings = reported(survey, HostFindingKind::Clock, Severity::Problem);
     let nearest = hosts(survey).map(|(_, host)| host.clock.0.abs_diff(survey.now.0)).min();
@@ -229,7 +215,6 @@ fn clocks(survey: &Survey) -> Vec<Finding> {
             "run `timedatectl set-ntp true` wherever the time is wrong",
         ));
     }
-    findings.extend(unreported(survey, "clock"));
     findings
 }
 
@@ -238,7 +223,7 @@ fn file_systems(survey: &Survey) -> Vec<Finding> {
         let problem = format!("the data directory of {id} is on {}", host.file_system);
         Some(finding(Severity::Warning, &[id], problem, host.file_system_warning.as_ref()?))
     });
-    unsupported.chain(unreported(survey, "file system")).collect()
+    unsupported.collect()
 }
 
 /// The note of a check whose facts a node hides from the key.
@@ -277,7 +262,6 @@ fn limits(survey: &Survey) -> Vec<Finding> {
         let fix = format!("raise the hard limit to at least {MIN_OPEN_FILES}: LimitNOFILE= in its unit, or `docker run --ulimit nofile=`");
         finding(Severity::Warning, &[id], problem, fix)
     })
-    .chain(unreported(survey, "limits"))
     .collect()
 }
 
@@ -300,12 +284,10 @@ fn thumbnails(survey: &Survey) -> Vec<Finding> {
 
 /// Whether a running member renders all these kinds of files for the others.
 fn is_rendered_elsewhere(survey: &Survey, kinds: &str) -> bool {
-    let mut rosters = reports(survey).filter_map(|(_, report)| report.cluster.roster.as_ref());
-    let can_ask = rosters.any(|roster| roster.level >= level::CURRENT);
     // A member without a sandbox lists all kinds in one entry.
     let overlaps = |other: &MissingDecoder| other.kinds.contains(kinds) || kinds.contains(&other.kinds);
     let mut missing_by_member = hosts(survey).filter_map(|(_, host)| host.missing_decoders.as_ref());
-    can_ask && missing_by_member.any(|missing| !missing.iter().any(overlaps))
+    missing_by_member.any(|missing| !missing.iter().any(overlaps))
 }
 
 fn free_space(survey: &Survey) -> Vec<Finding> {
@@ -396,9 +378,7 @@ fn other_release(version: &str, nodes: &[NodeId]) -> Option<Finding> {
 }
 
 fn zones(survey: &Survey) -> Vec<Finding> {
-    let mut findings = reported(survey, HostFindingKind::SharedMachine, Severity::Warning);
-    findings.extend(unreported(survey, "machine"));
-    findings
+    reported(survey, HostFindingKind::SharedMachine, Severity::Warning)
 }
 
 /// The best advice that health does not give already.
@@ -424,11 +404,6 @@ fn health(survey: &Survey) -> Vec<Finding> {
         HealthStatus::AtRisk | HealthStatus::Unavailable => Severity::Problem,
     };
     let health = &survey.health;
-    // A node of an earlier release lists no problems.
-    if health.problems.is_empty() && health.status != HealthStatus::Ok {
-        let reason = health.reasons.first().cloned().unwrap_or_default();
-        return vec![finding(severity(health.status), &[], reason, SEE_HEALTH)];
-    }
     let shown = health.problems.iter().filter(|problem| problem.needs_attention());
     let has_moved = isolation::changed_address(survey).is_some();
     let findings = shown.map(|problem| {
@@ -498,36 +473,11 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_an_old_member_cannot_answer_is_not_ok() {
-        let nodes = vec![NodeHealth { host: None, ..NodeHealth::idle("node-a".parse().expect("an id")) }];
-        let health = Health { nodes, ..Health::default() };
-        let checks = run(
-            &Survey {
-                https: Ok(Default::default()),
-                shows_usage: true,
-                moved_from: None,
-                settings_source: None,
-                unanswered_name: None,
-                advice: Ok(Vec::new()),
-                now: UnixMillis(NOW),
-                health,
-                members: Vec::new(),
-                certificates: Vec::new(),
-                asked: asked(),
-            },
-            None,
-        );
-        let noted: Vec<_> =
-            checks.iter().filter(|check| check.status == Severity::Note).map(|check| check.name).collect();
-        assert_eq!(noted, ["clocks", "file-system", "limits", "zones"]);
-    }
-
-    #[test]
     fn a_node_that_no_seed_answers_fails_the_ports_check() {
         let ports_of = |status| {
             let info = serde_json::json!({
                 "id": "a", "status": status, "incarnation": 0, "addr": "192.0.2.1", "gossip_port": 4000, "transfer_port": 5000,
-                "http_port": 3000, "capacity": 1, "used": 0, "version": "0.2.0", "share": 0.0,
+                "http_port": 3000, "capacity": 1, "used": 0, "version": "0.6.0", "share": 0.0,
             });
             let info = serde_json::from_value(info).expect("a member");
             let members =
@@ -554,7 +504,7 @@ mod tests {
     #[test]
     fn a_cluster_of_another_release_gets_a_note() {
         let severity = |version| other_release(version, &[]).map(|found| found.severity);
-        assert_eq!(severity("0.4.0+b94c146"), Some(Severity::Note));
+        assert_eq!(severity("99.0.0+b94c146"), Some(Severity::Note));
         assert_eq!(severity(concat!(env!("CARGO_PKG_VERSION"), "+1234567")), None);
     }
 

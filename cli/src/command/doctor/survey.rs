@@ -110,8 +110,8 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let now = SystemTime::now().into();
     let summary = explain_silence(client, &cluster, &health).await;
     let https = match client.call(GetHttps).send().await {
-        // The key is no admin, or the node's release has no automatic https.
-        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(HttpsStatus::default()),
+        // The key is no admin.
+        Err(error) if matches!(error.status(), Some(401 | 403)) => Ok(HttpsStatus::default()),
         answer => answer.map_err(|error| format!("{error:#}")),
     };
     let has_https = client.may_have_automatic_https().await;
@@ -150,7 +150,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         Ok(status) => Ok(status.advice.into_iter().chain(status.fit_advice).collect()),
         Err(error) => Err(format!("{error:#}")),
     };
-    // An earlier release cannot tell. Its silent members are reported all the same.
+    // This only explains. Without an answer, silent members are reported all the same.
     let home = client.call(GetAddress).send().await.unwrap_or_default();
     let settings_source = if home.moved_from.is_some() { fetch_settings_source(client).await } else { None };
     Ok(Survey {

@@ -12,7 +12,7 @@ use kepler_requests::Client;
 pub struct Authors(BTreeMap<KeyId, String>);
 
 impl Authors {
-    /// Asks for the names. A node of an earlier release has none, and the ids are shown instead.
+    /// Asks for the names. If that fails, the ids are shown instead.
     pub async fn of(client: &Client, callers: impl Iterator<Item = &CallerId>) -> Self {
         let ids: BTreeSet<String> = callers.filter_map(CallerId::key).map(KeyId::to_string).collect();
         let mut names = BTreeMap::new();

@@ -4,7 +4,7 @@ use anyhow::Result;
 use kepler_protocol::api::endpoint::ListVersions;
 use kepler_protocol::api::{EndReason, HistoryVersion};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size, table};
 
 use super::authors::Authors;
@@ -25,11 +25,6 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
         request.limit = Some(left.min(PAGE) as usize);
         let page = match client.call(request.clone()).send().await {
             Ok(page) => page,
-            // A node of an earlier release refuses the parameter.
-            Err(error) if error.status() == Some(400) && request.follow => {
-                request.follow = false;
-                continue;
-            }
             Err(error) => {
                 let advice = "`kepler ls --deleted` and `kepler ls --at` show its history";
                 return Err(explain_any_folder(client, error, &name, advice).await);

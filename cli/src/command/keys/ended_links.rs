@@ -4,17 +4,13 @@ use anyhow::Result;
 use futures::TryStreamExt as _;
 use kepler_protocol::api::endpoint::ListEndedLinks;
 use kepler_protocol::api::{EndedLink, LinkTarget, TargetFate};
-use kepler_requests::{Cause, Client, paged};
+use kepler_requests::{Client, paged};
 use kepler_terminal::output::{Output, count, literal};
 
 /// Prints the ended links, if there are any.
 pub async fn list(client: &Client, output: &Output) -> Result<()> {
     let pages = paged(|after| client.call(ListEndedLinks { after }).send());
-    let links = match pages.map_ok(|page| page.links).try_concat().await {
-        // A node of an earlier release does not have the route.
-        Err(error) if Cause::of(&error) == Cause::NotFound => Vec::new(),
-        links => links?,
-    };
+    let links = pages.map_ok(|page| page.links).try_concat().await?;
     if links.is_empty() {
         return Ok(());
     }

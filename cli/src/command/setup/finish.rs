@@ -70,7 +70,7 @@ pub async fn finish(
     let client = Client::new(&login)?;
     let (cluster, me) = wait_until_ready(output, &client, &draft).await?;
     let roster = cluster.roster.context("the node reports no roster")?;
-    let cluster_id = roster.cluster_id.context("the running node is an older version: restart it")?;
+    let cluster_id = roster.cluster_id.context("the node reports no cluster id")?;
     if draft.settings.get("CLUSTER_ID").is_none() {
         // Only now that the data directory holds the cluster: a node with this setting never founds one.
         draft.settings.set("CLUSTER_ID", &cluster_id.to_string())?;
@@ -241,8 +241,8 @@ async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Re
 async fn first_run_link(output: &Output, client: &Client, origin: &str) -> Option<String> {
     match client.call(CreateSetupCode).send().await {
         Ok(setup) => Some(setup_link(origin, &setup.code)),
-        // The node is of an older release, or the cluster has a user.
-        Err(error) if matches!(error.status(), Some(404 | 409)) => None,
+        // The cluster has a user.
+        Err(error) if error.status() == Some(409) => None,
         Err(error) => {
             output.note(&format!("could not create the link to the setup page: {error:#}"));
             None
@@ -254,8 +254,6 @@ async fn first_run_link(output: &Output, client: &Client, origin: &str) -> Optio
 async fn local_url(output: &Output, client: &Client) -> Option<String> {
     match client.call(GetAddress).send().await {
         Ok(address) => address.local_url,
-        // The node is of an older release.
-        Err(error) if error.status() == Some(404) => None,
         Err(error) => {
             output.note(&format!("could not ask for the cluster's local name: {error:#}"));
             None

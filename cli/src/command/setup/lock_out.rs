@@ -34,12 +34,7 @@ pub async fn run(output: &Output, flags: LockOut, given: LoginOptions) -> Result
     request.without.extend(&flags.without);
     request.lost = flags.lost;
     request.forgotten = flags.forgotten;
-    let preview = match node.run_step(&mut request, LockOutStep::Preview).await {
-        Err(error) if error.status() == Some(404) => {
-            bail!("this machine's node runs an older version: upgrade every machine first")
-        }
-        preview => preview?,
-    };
+    let preview = node.run_step(&mut request, LockOutStep::Preview).await?;
     if flags.dry_run || !output.is_json() {
         output.print(&preview, |preview| effects(&flags, preview))?;
     }

@@ -3,14 +3,11 @@
 use std::ops::Range;
 
 use anyhow::{Result, ensure};
-use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
-use kepler_protocol::manifest::{Builder, Node, Walk};
+use kepler_protocol::chunk::{ChunkId, MAX_CHUNK_BYTES};
+use kepler_protocol::manifest::{Node, Walk};
 
-use super::source::{Leaf, NoManifest, Source};
+use super::source::{Leaf, Source};
 use super::untrusted;
-
-/// The default of `CHUNK_SIZE_MB`, in bytes.
-const DEFAULT_CHUNK_BYTES: u64 = 4 << 20;
 
 /// Walks a file's manifest, and fetches its nodes as they are needed.
 pub struct Manifest<'a> {
@@ -20,8 +17,6 @@ pub struct Manifest<'a> {
     offset: u64,
     /// The manifest node that was requested last.
     requested: Option<ChunkId>,
-    /// The leaves that replace the walk after [`Manifest::guess`].
-    guessed: Option<std::vec::IntoIter<Leaf>>,
 }
 
 impl<'a> Manifest<'a> {
@@ -32,7 +27,7 @@ impl<'a> Manifest<'a> {
     pub fn new(source: &Source<'a>, offset: u64) -> Result<Self> {
         let file = source.file;
         let walk = Walk::new(file.root, file.size, offset..file.size).map_err(untrusted)?;
-        Ok(Self { source: source.clone(), walk, offset, requested: None, guessed: None })
+        Ok(Self { source: source.clone(), walk, offset, requested: None })
     }
 
     /// The next leaf, or `None` after the last.
@@ -40,9 +35,6 @@ impl<'a> Manifest<'a> {
     /// # Errors
     /// As [`Source::manifest_node`].
     pub async fn next_leaf(&mut self) -> Result<Option<Leaf>> {
-        if let Some(guessed) = &mut self.guessed {
-            return Ok(guessed.next());
-        }
         loop {
             if let Some(leaf) = self.walk.poll_leaf() {
                 let fits = leaf.skip == 0 && leaf.size <= MAX_CHUNK_BYTES as u64;
@@ -77,37 +69,5 @@ impl<'a> Manifest<'a> {
         }
         *self = Self::new(&self.source, covered.end)?;
         Ok(start..covered.end)
-    }
-
-    /// For a node that has [`NoManifest`]: reads the whole file once to compute its leaves. Call it before the first leaf.
-    ///
-    /// The leaves yield the root if the file was cut evenly. Otherwise they only show that two reads agree. That is an error
-    /// with `needs_proof`, and else a warning.
-    pub(super) async fn guess(&mut self, needs_proof: bool) -> Result<()> {
-        let file = self.source.file;
-        let changes = self.source.client.changes(file.name.as_str(), None, false).await;
-        let chunk_bytes = changes.map_or(DEFAULT_CHUNK_BYTES, |(page, _)| page.chunk_bytes);
-        let chunk_bytes = chunk_bytes.clamp(1 << 20, MAX_CHUNK_BYTES as u64);
-        let mut builder = Builder::default();
-        // One entry for each MiB that has arrived, at most.
-        let mut leaves = Vec::new();
-        for start in (0..file.size).step_by(usize::try_from(chunk_bytes)?) {
-            let range = start..file.size.min(start + chunk_bytes);
-            let bytes = self.source.unverified(range.clone(), file.size).await?;
-            let id = ChunkId::of(Codec::Raw, &bytes);
-            builder.push(id, bytes.len())?;
-            leaves.push(Leaf { id, range });
-        }
-        if builder.finish().root != file.root {
-            ensure!(!needs_proof, NoManifest);
-            self.source.warn_unverified();
-        }
-        self.guessed = Some(leaves.into_iter());
-        Ok(())
-    }
-
-    /// Where the next leaf begins.
-    pub(super) const fn offset(&self) -> u64 {
-        self.offset
     }
 }

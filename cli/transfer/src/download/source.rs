@@ -14,9 +14,8 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Result;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kepler_protocol::api::endpoint::{GetChunk, StatFile};
-use kepler_protocol::chunk::{Chunk, ChunkId, Codec, Corrupt, MAX_CHUNK_BYTES};
-use kepler_protocol::manifest::Builder;
+use kepler_protocol::api::endpoint::GetChunk;
+use kepler_protocol::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES};
 use kepler_requests::{Client, ErrorExt as _, Failure, Notice};
 
 use super::ranges::Ranges;
@@ -42,11 +41,6 @@ impl Leaf {
         self.range.end - self.range.start
     }
 }
-
-/// An older node gives a key for one folder only the chunks of a head, and only up to a limit.
-#[derive(Debug, thiserror::Error)]
-#[error("the node is too old to give this key the checksums of this version: upgrade the node")]
-pub struct NoManifest;
 
 /// How a key may request chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +89,7 @@ impl<'a> Source<'a> {
     /// The manifest node `id`, which covers the byte at `offset`.
     ///
     /// # Errors
-    /// The request fails, the chunk is damaged, the version was [replaced](ReplacedVersionError), or the node has [`NoManifest`].
+    /// The request fails, the chunk is damaged, or the version was [replaced](ReplacedVersionError).
     pub fn manifest_node(&self, id: ChunkId, offset: u64) -> BoxFuture<'_, Result<Chunk>> {
         Box::pin(async move {
             if id != self.file.root {
@@ -117,8 +111,6 @@ impl<'a> Source<'a> {
         let request = GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
         match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
             Ok((_, bytes)) => verify(id, bytes).await,
-            // An older node does not know these parameters.
-            Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
             Err(error) => Err(ReplacedVersionError::explain(self.file, error)),
         }
     }
@@ -139,20 +131,13 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// Bytes that only the node has checked, for a read of less than a chunk or of a file that has [`NoManifest`].
-    /// `run_end` is as for [`Source::leaf`].
+    /// Bytes that only the node has checked, for a read of less than a chunk.
     ///
     /// # Errors
     /// The request fails, or the version was [replaced](ReplacedVersionError).
-    pub async fn unverified(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
+    pub async fn unverified(&self, range: Range<u64>) -> Result<Bytes> {
         let _admitted = self.client.admit(Some(range.end - range.start)).await;
-        self.by_name(range, run_end).await
-    }
-
-    /// Tells the user that the file is read without its manifest.
-    pub fn warn_unverified(&self) {
-        let notice = Notice::Unverified { name: self.file.name.clone(), problem: NoManifest.to_string() };
-        (self.client.listener)(&notice);
+        self.by_name(range.clone(), range.end).await
     }
 
     /// Whether a leaf has arrived damaged by name, even if it was then fetched again.
@@ -223,28 +208,6 @@ impl<'a> Source<'a> {
     async fn finish_pacing(&self) {
         if let Some(limiter) = &self.client.limiter {
             limiter.pace(0).await;
-        }
-    }
-
-    /// Builds a manifest node from the list of the head's leaves.
-    async fn rebuild_manifest_node(&self, id: ChunkId) -> Result<Chunk> {
-        let stat = match self.client.call(StatFile { name: self.file.name.clone() }).send().await {
-            // The name is deleted, or has too many chunks.
-            Err(error) if matches!(error.status(), Some(404 | 413)) => return Err(NoManifest.into()),
-            stat => stat?,
-        };
-        let mut builder = Builder::default();
-        let mut nodes = Vec::new();
-        for leaf in stat.chunks.iter().filter(|chunk| chunk.cid.codec() == Codec::Raw) {
-            let size = usize::try_from(leaf.size.unwrap_or(0))?;
-            nodes.extend(builder.push(leaf.cid, size).map_err(untrusted)?);
-        }
-        nodes.extend(builder.finish().nodes);
-        let is_head = stat.versions.first().is_some_and(|head| head.cid == self.file.root);
-        match nodes.into_iter().find(|node| node.id() == id) {
-            Some(node) => Ok(node),
-            None if is_head => Err(untrusted("its list of chunks does not match the file's CID")),
-            None => Err(NoManifest.into()),
         }
     }
 }

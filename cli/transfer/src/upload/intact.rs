@@ -36,11 +36,7 @@ impl<'a> StoredLeaves<'a> {
             version: self.file.version.clone(),
             offset: Some(leaf.range.start),
         };
-        // An older node knows only this form, and only for a key that may read everything.
-        let by_cid = GetChunk { cid: leaf.id, file: None, version: None, offset: None };
-        self.with_spare.contains(&leaf.id)
-            || self.client.head(by_name).await.is_ok()
-            || self.client.head(by_cid).await.is_ok()
+        self.with_spare.contains(&leaf.id) || self.client.head(by_name).await.is_ok()
     }
 }
 

@@ -30,7 +30,7 @@ pub const PAGED_UPLOADS: usize = (PAGES_AT_ONCE + 2) * LARGEST_PAGE;
 /// The most bytes of files that wait for a page or are in one.
 const QUEUED_BYTES: usize = (PAGES_AT_ONCE + 2) * MAX_PAGE_BYTES;
 
-/// The first small files of a command go alone. So few gain nothing by a page, and an older node would refuse it first.
+/// The first small files of a command go alone. So few gain nothing by a page.
 const UNPAGED_FILES: usize = 16;
 
 /// The pages of one command.

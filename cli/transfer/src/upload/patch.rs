@@ -12,7 +12,7 @@ use super::intact::StoredLeaves;
 use super::{Change, LARGE, OversizedBodyError, Request, Source, Upload};
 use crate::REUSED_ABOVE;
 use crate::compare::{ComparedLeaf, Comparison};
-use crate::download::{self, NoManifest, ReplacedVersionError, lacks_chunk};
+use crate::download::{self, ReplacedVersionError, lacks_chunk};
 use crate::remote::{Remote, head_of};
 
 /// The most ranges of one request, which have to fit into its URL.
@@ -51,7 +51,7 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
     let chunk_bytes = match upload.reuse {
         Reuse::Invisibly => match client.changes(base.name.as_str(), None, false).await {
             Ok((feed, _)) => Some(feed.chunk_bytes),
-            // An older node does not tell its chunk size.
+            // Without the chunk size, only a whole upload is sure to have the right CID.
             Err(_) => return Ok(None),
         },
         Reuse::Nothing | Reuse::Unchanged => None,
@@ -61,9 +61,7 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
     let stored = StoredLeaves::locate(client, &base).await;
     loop {
         let mut leaves = match comparison.next_leaves().await {
-            Err(error)
-                if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() || lacks_chunk(&error) =>
-            {
+            Err(error) if error.is::<ReplacedVersionError>() || lacks_chunk(&error) => {
                 return Ok(None);
             }
             leaves => leaves?,
@@ -106,7 +104,7 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
 /// Whether a patch failed for a reason that would not stop the whole `upload`.
 pub fn is_refused(error: &anyhow::Error, upload: &Upload) -> bool {
     let is_overtaken = error.status() == Some(412) && upload.condition == Condition::None;
-    // An older node or a proxy may not know PATCH.
+    // A proxy may not pass PATCH on.
     let is_unsupported = matches!(error.status(), Some(400 | 403 | 405 | 501));
     let is_oversized = error.is::<OversizedBodyError>();
     error.effect() == Effect::NotApplied

@@ -42,7 +42,7 @@ enum Feedback {
     Slow,
     /// The page as a whole failed.
     Failed,
-    /// The node is an older one or has too many pages, or a proxy does not pass them on.
+    /// The node has too many pages, or a proxy does not pass them on.
     Refused,
     /// All of its uploads were cancelled.
     Cancelled,
@@ -77,7 +77,7 @@ pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiv
     }
     drop(queue);
     drop(waiting);
-    // Behind a proxy, a newer node may be storing these.
+    // A node may be storing these.
     while in_flight.next().await.is_some() {}
 }
 
