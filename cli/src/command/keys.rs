@@ -226,11 +226,19 @@ pub fn ask_secret(prompt: &str) -> io::Result<String> {
     let mut line = String::new();
     if stdin.is_terminal() {
         write!(io::stderr(), "{}: ", visible(prompt))?;
-        line = rpassword::read_password()?;
+        line = read_hidden_line()?;
     } else {
         stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line)?;
     }
     Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+}
+
+/// A line that is typed at the controlling terminal, which does not show it.
+pub fn read_hidden_line() -> io::Result<String> {
+    rpassword::read_password().map_err(|error| match error.raw_os_error() {
+        Some(_) => io::Error::other(format!("the terminal cannot be used, as under `su -c`: {error}")),
+        None => error,
+    })
 }
 
 /// The file of this name, else the folder.

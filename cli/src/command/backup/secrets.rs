@@ -13,6 +13,8 @@ use kepler_terminal::confirm::ask;
 use kepler_terminal::output::{Output, complain};
 use serde_json::json;
 
+use crate::command::keys::read_hidden_line;
+
 /// Without the letters that look like digits.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
@@ -77,7 +79,7 @@ pub fn ask_without_echo(question: &str) -> Result<String> {
         return Err(Failure::Usage(why.to_owned()).into());
     }
     complain(question);
-    Ok(rpassword::read_password().context("read the password")?.trim().to_owned())
+    Ok(read_hidden_line().context("read the password")?.trim().to_owned())
 }
 
 /// Generates a password of 125 bits, prints it on a recovery sheet, and has it typed back.
