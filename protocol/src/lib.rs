@@ -1,6 +1,7 @@
 //! The types that a Rust client of KeplerFS needs: the JSON of the HTTP API, names, chunks and manifests.
 //!
-//! The paths here stay the same from release to release. The crates behind them are internal, and so is `api::endpoint`.
+//! The paths of the JSON types stay the same from release to release. The types gain fields and variants, so build a request
+//! with `new` or `default`. The crates behind this one are internal, and so are `api::endpoint` and the feature `exhaustive`.
 //!
 //! | module | offers |
 //! | --- | --- |

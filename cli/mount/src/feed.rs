@@ -148,7 +148,7 @@ impl Feed {
                 return if gives_up { Ok(true) } else { Err(error) };
             }
         };
-        let page = answer.page.names;
+        let page = answer.page;
         let continues = self.position.advance(page.cursor, answer.scope);
         if !continues && !is_first_request {
             self.drive.tree.lock().note_missed_changes(SystemTime::now());

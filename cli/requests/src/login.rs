@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_saved_key_never_goes_without_its_pin() {
-        let mut cluster = PinnedCluster::new(LoginCertificate::new(String::new()));
+        let mut cluster = PinnedCluster::new(LoginCertificate { public_key: String::new() });
         cluster.addresses.push("http://c:3".to_owned());
         let pinned = Login { cluster: Some(cluster), ..kept() };
         let mut given = LoginOptions { url: Some("http://c:3".to_owned()), ..LoginOptions::default() };
@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn the_certificate_is_expected_at_every_spelling_of_a_known_address() {
-        let mut cluster = PinnedCluster::new(LoginCertificate::new(String::new()));
+        let mut cluster = PinnedCluster::new(LoginCertificate { public_key: String::new() });
         cluster.addresses.push("http://b:2".to_owned());
         cluster.set_substitute(Some("http://c:3"), 0);
         cluster.local_name = Some("kepler-3f9a.local".to_owned());

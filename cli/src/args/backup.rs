@@ -124,18 +124,18 @@ pub struct AddBackup {
 impl AddBackup {
     /// The further settings that the flags ask for.
     pub fn options(&self) -> BackupOptions {
-        let mut options = BackupOptions::default();
-        options.excludes = self.exclude.clone();
-        options.keep = BackupRetention {
-            daily: self.keep_daily,
-            weekly: self.keep_weekly,
-            monthly: self.keep_monthly,
-            yearly: self.keep_yearly,
-        };
-        options.bytes_per_second = self.bandwidth;
-        options.sample_percent = self.sample;
-        options.take_over = self.take_over;
-        options
+        BackupOptions {
+            excludes: self.exclude.clone(),
+            keep: BackupRetention {
+                daily: self.keep_daily,
+                weekly: self.keep_weekly,
+                monthly: self.keep_monthly,
+                yearly: self.keep_yearly,
+            },
+            bytes_per_second: self.bandwidth,
+            sample_percent: self.sample,
+            take_over: self.take_over,
+        }
     }
 }
 
@@ -180,8 +180,8 @@ pub struct BackupSettings {
 impl BackupSettings {
     /// The change that the flags ask for.
     pub fn into_change(self) -> BackupChange {
-        let mut change = BackupChange::default();
-        change.every_secs = self.every.map(|every| every.as_secs());
+        let mut change =
+            BackupChange { every_secs: self.every.map(|every| every.as_secs()), ..BackupChange::default() };
         if self.no_exclude || !self.exclude.is_empty() {
             change.excludes = Some(self.exclude);
         }

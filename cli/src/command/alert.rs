@@ -6,7 +6,7 @@ use anyhow::Result;
 use kepler_protocol::api::endpoint::{
     AddAlert, AddEmailAlert, ListAlerts, MuteKey, RemoveAlert, TestAlert, UnmuteKey,
 };
-use kepler_protocol::api::{AlertInfo, AlertList, NewAlert, NewEmailAlert};
+use kepler_protocol::api::{AlertInfo, Alerts, NewAlert, NewEmailAlert};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, period, table};
 use serde_json::json;
@@ -43,7 +43,7 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
         Alert::List => output.print(&client.call(ListAlerts).send().await?, listing),
         Alert::Test { id: Some(id) } => test(client, output, &id).await,
         Alert::Test { id: None } => {
-            let AlertList { alerts, .. } = client.call(ListAlerts).send().await?;
+            let Alerts { alerts, .. } = client.call(ListAlerts).send().await?;
             let mut failure = alerts.is_empty().then(|| Failure::NotFound(NONE.to_owned()));
             for alert in alerts {
                 if let Err(error) = test(client, output, &alert.id).await {
@@ -71,7 +71,7 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
     }
 }
 
-fn listing(list: &AlertList) -> String {
+fn listing(list: &Alerts) -> String {
     let row = |alert: &AlertInfo| {
         let server = match list.recipients.get(&alert.id) {
             Some(recipient) => format!("{} to {recipient}", alert.server),
@@ -90,13 +90,14 @@ fn listing(list: &AlertList) -> String {
 }
 
 async fn add_email(client: &Client, flags: EmailFlags, after_secs: Option<u64>) -> Result<AlertInfo> {
-    let mut new = NewEmailAlert::default();
-    new.password = email_password(&flags)?;
-    new.to = flags.email.unwrap_or_default();
-    new.server = flags.server.unwrap_or_default();
-    new.user = flags.user;
-    new.from = flags.from;
-    new.after_secs = after_secs;
+    let new = NewEmailAlert {
+        password: email_password(&flags)?,
+        to: flags.email.unwrap_or_default(),
+        server: flags.server.unwrap_or_default(),
+        user: flags.user,
+        from: flags.from,
+        after_secs,
+    };
     client.call_with(AddEmailAlert, &new).send().await
 }
 

@@ -12,8 +12,8 @@ use kepler_protocol::api::endpoint::{
     self, CancelBackupTasks, ChangeBackup, CheckNewBackup, QueueBackupTask, RemoveBackup,
 };
 use kepler_protocol::api::{
-    BackupChange, BackupCheck, BackupInfo, BackupProposal, BackupRequest, BackupSecrets, BackupSetup,
-    BackupTargetState, BackupTask, NewBackup,
+    BackupChange, BackupCheck, BackupInfo, BackupProposal, BackupRequest, BackupSecrets, BackupTargetState,
+    BackupTask, NewBackup,
 };
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
@@ -99,8 +99,8 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
         }
     };
     let secrets = BackupSecrets { password, s3 };
-    let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added = client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await?;
+    let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only, options };
+    let added = client.call_with(endpoint::AddBackup, &new).send().await?;
     for warning in added.warnings.iter().filter(|warning| !shown_warnings.contains(warning)) {
         output.note(warning);
     }

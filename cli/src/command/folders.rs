@@ -185,7 +185,7 @@ pub async fn follow(
                 bar.set_length(total);
                 bar.set_position(done);
             }
-            FolderLine::Failed { name, problem } => {
+            FolderLine::Failed { name, problem, .. } => {
                 succeeding.remove(&name);
                 output.error(&anyhow::anyhow!("{name}: {problem}"));
             }

@@ -50,8 +50,8 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
         version: of.version,
         cid,
         content_type: of.content_type,
-        to: parse(&target(&copy))?,
         durability: copy.durability.into(),
+        ..CopyRequest::new(parse(&target(&copy))?)
     };
     match (file(client, output, &request, true, copy.replace).await, &request.from) {
         (Err(error), Some(from)) => Err(explain_folder(client, error, from, "add -r to copy it").await),
@@ -71,11 +71,8 @@ pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> 
     }
     let request = CopyRequest {
         from: Some(parse(&copy.from)?),
-        version: None,
-        cid: None,
-        content_type: None,
-        to: parse(&target(&into_existing_folder(client, &copy).await?))?,
         durability: copy.durability.into(),
+        ..CopyRequest::new(parse(&target(&into_existing_folder(client, &copy).await?))?)
     };
     match file(client, output, &request, false, copy.replace).await {
         // No file: perhaps a folder.

@@ -72,16 +72,7 @@ mod tests {
     use super::*;
 
     fn problem(status: u16) -> anyhow::Error {
-        let problem = Problem {
-            kind: "some-kind".to_owned(),
-            title: String::new(),
-            status,
-            detail: "why".to_owned(),
-            answered: None,
-            needed: None,
-            quota: None,
-            reason: None,
-        };
+        let problem = Problem::new("some-kind".to_owned(), String::new(), status, "why".to_owned());
         Failure::Problem(Box::new(problem)).into()
     }
 

@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
+use kepler_protocol::api::FileEntry;
 use kepler_protocol::api::endpoint::GetFile;
-use kepler_protocol::api::{FileEntry, Inexact};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::FileMeta;
@@ -113,7 +113,7 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         headers => headers?,
     };
     if let Some(problem) = headers.get("kepler-inexact").and_then(|value| value.to_str().ok()) {
-        client.warn_inexact(&Inexact { name: name.clone(), problem: problem.to_owned() });
+        client.warn_inexact(name, problem);
     }
     // A version never changes.
     if version.is_none() {

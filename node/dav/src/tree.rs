@@ -280,8 +280,8 @@ impl Tree {
         let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
         let started = self.services.change_folder(work, Some(self.submitted.clone())).await;
         let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
-        while let Some(coded) = lines.next().await {
-            match coded.line {
+        while let Some(line) = lines.next().await {
+            match line {
                 FolderLine::Total { failed: 0, .. } if self.clears => {
                     return self.services.drop_locks(to).await.map_err(|error| self.trouble.unwritten(error));
                 }

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::pin::Pin;
 
 use futures::{Stream, StreamExt as _};
-use kepler_api::CodedLine;
 use kepler_api::endpoint::{Events, Json, Lines, Nothing, Raw, Text};
 use serde::Serialize;
 use warp::http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -71,12 +70,6 @@ impl<T: Serialize + 'static> Answer<Lines<T>> for LineStream<T> {
             Ok::<_, Infallible>(text)
         });
         Ok(fresh("application/jsonl", warp::reply::stream(lines).into_response()))
-    }
-}
-
-impl<T: Serialize + 'static> Answer<Lines<T>> for LineStream<CodedLine<T>> {
-    fn encode(self) -> Result<Response, Failure> {
-        Answer::<Lines<CodedLine<T>>>::encode(self)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{Call, ListenerState, pollers, slot, url};
 /// The longest wait. Reverse proxies commonly give up after a minute.
 const MAX_WAIT_SECS: u64 = 55;
 
-pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::ChangePage>, Failure> {
+pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::Changes>, Failure> {
     let wait = params.wait.unwrap_or(0).min(MAX_WAIT_SECS);
     let query = ChangeQuery {
         prefix: params.prefix.unwrap_or_default(),
@@ -51,16 +51,16 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
     let mut folders: Vec<&FeedChange> = changes.iter().filter(|change| change.name.is_folder()).collect();
     folders.sort_by_key(|change| change.tombstone.as_ref().map(|tombstone| tombstone.created_at));
     let moved = folders.into_iter().filter_map(moved_folder).collect();
-    let mut page = api::ChangePage::from(api::Changes {
+    let page = api::Changes {
         changes: changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: cursor.to_string(),
         more,
         complete: scope.is_none(),
         chunk_bytes: chunk_size as u64,
-    });
-    page.moving = moving.into_iter().collect();
-    page.moved = moved;
-    page.shared_folders = shared_folders;
+        moving: moving.into_iter().collect(),
+        moved,
+        shared_folders,
+    };
     Ok(with_consistency(page, consistency).and(KEPLER_SCOPE, scope))
 }
 
@@ -69,7 +69,7 @@ fn moved_folder(change: &FeedChange) -> Option<api::MovedFolder> {
     let tombstone = change.tombstone.as_ref()?;
     let to = &tombstone.moved.as_ref()?.name;
     let versions = tombstone.context.iter().map(ToString::to_string).collect();
-    Some(api::MovedFolder::new(change.name.clone(), to.clone(), versions))
+    Some(api::MovedFolder { from: change.name.clone(), to: to.clone(), versions })
 }
 
 async fn take_slot(

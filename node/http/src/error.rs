@@ -38,8 +38,6 @@ pub struct Failure {
     status: StatusCode,
     /// Boxed, for failures are rare and results are passed around.
     problem: Box<Problem>,
-    /// A further field of the problem, whose Rust type is frozen.
-    cause: Option<String>,
     headers: Box<HeaderMap>,
 }
 
@@ -52,17 +50,8 @@ impl Failure {
             "uri-too-long" => "URI too long".to_owned(),
             _ => kind[..1].to_uppercase() + &kind[1..].replace('-', " "),
         };
-        let problem = Problem {
-            kind: kind.to_owned(),
-            title,
-            status: status.as_u16(),
-            detail: detail.into(),
-            answered: None,
-            needed: None,
-            quota: None,
-            reason: None,
-        };
-        Self { status, problem: Box::new(problem), cause: None, headers: Box::default() }
+        let problem = Problem::new(kind.to_owned(), title, status.as_u16(), detail.into());
+        Self { status, problem: Box::new(problem), headers: Box::default() }
     }
 
     pub fn with_header(mut self, name: HeaderName, value: &str) -> Self {
@@ -85,7 +74,7 @@ impl Failure {
 
     /// Adds the part of the detail that a form can show to its user.
     pub fn with_cause(mut self, cause: &str) -> Self {
-        self.cause = Some(cause.to_owned());
+        self.problem.cause = Some(cause.to_owned());
         self
     }
 
@@ -243,15 +232,7 @@ impl Failure {
 
     /// The body.
     pub fn to_json(&self) -> String {
-        #[derive(serde::Serialize)]
-        struct ProblemBody<'a> {
-            #[serde(flatten)]
-            problem: &'a Problem,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            cause: Option<&'a str>,
-        }
-        let body = ProblemBody { problem: &self.problem, cause: self.cause.as_deref() };
-        serde_json::to_string(&body).expect("a problem is text and numbers")
+        serde_json::to_string(&self.problem).expect("a problem is text and numbers")
     }
 
     pub fn into_response(self) -> Response {

@@ -2,7 +2,7 @@
 
 use kepler_api as api;
 use kepler_api::endpoint::{CopyFolder, CreateFolder, DeleteFolder, MoveFolder};
-use kepler_api::{CodedLine, FolderLine, FolderRequest, NewFolder};
+use kepler_api::{FolderLine, FolderRequest, NewFolder};
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_types::name::Name;
 
@@ -25,7 +25,7 @@ pub(crate) async fn rename(
     call: Call,
     _: MoveFolder,
     request: FolderRequest,
-) -> Result<LineStream<CodedLine<FolderLine>>, Failure> {
+) -> Result<LineStream<FolderLine>, Failure> {
     let existing = existing(&request);
     let work = FolderWork::Move { from: folder(request.from)?, to: folder(request.to)?, existing };
     Ok(call.services.change_folder(work, None).await?)
@@ -35,16 +35,13 @@ pub(crate) async fn copy(
     call: Call,
     _: CopyFolder,
     request: FolderRequest,
-) -> Result<LineStream<CodedLine<FolderLine>>, Failure> {
+) -> Result<LineStream<FolderLine>, Failure> {
     let existing = existing(&request);
     let work = FolderWork::Copy { from: folder(request.from)?, to: folder(request.to)?, existing };
     Ok(call.services.change_folder(work, None).await?)
 }
 
-pub(crate) async fn delete(
-    call: Call,
-    params: DeleteFolder,
-) -> Result<LineStream<CodedLine<FolderLine>>, Failure> {
+pub(crate) async fn delete(call: Call, params: DeleteFolder) -> Result<LineStream<FolderLine>, Failure> {
     let work = FolderWork::Delete(folder(params.name)?);
     Ok(call.services.change_folder(work, None).await?)
 }

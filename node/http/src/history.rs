@@ -7,7 +7,7 @@ use kepler_api::endpoint::{
     CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListMassDeletions, ListSnapshots,
     ListTrash, ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles, SetHistoryPolicy,
 };
-use kepler_api::{CodedLine, NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
+use kepler_api::{NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
 use kepler_records::history::policy::Keep;
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
 use kepler_records::history::{Folder, purge};
@@ -41,7 +41,7 @@ pub(crate) async fn restore(
     call: Call,
     _: RestoreFiles,
     request: RestoreRequest,
-) -> Result<LineStream<CodedLine<api::RestoreLine>>, Failure> {
+) -> Result<LineStream<api::RestoreLine>, Failure> {
     let RestoreRequest { name, version, as_of, to, dry_run, after } = request;
     let version = version_of(version)?;
     let is_folder = name.ends_with('/');
@@ -115,7 +115,7 @@ pub(crate) async fn purge(
     call: Call,
     _: PurgeVersions,
     request: PurgeRequest,
-) -> Result<LineStream<CodedLine<api::FolderLine>>, Failure> {
+) -> Result<LineStream<api::FolderLine>, Failure> {
     let PurgeRequest { name, version, scope } = request;
     let target = match (name.ends_with('/'), version_of(version)?) {
         (true, None) => purge::Target::Folder(folder(&name)?),

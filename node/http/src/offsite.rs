@@ -2,7 +2,6 @@
 
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_api as api;
-use kepler_api::CodedLine;
 use kepler_api::endpoint::{
     AddAlert, AddBackup, AddEmailAlert, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup,
     ListAlerts, ListBackupFolder, ListBackupSnapshots, ListBackups, MuteKey, QueueBackupTask, RemoveAlert,
@@ -20,7 +19,7 @@ pub(crate) async fn backups(call: Call, _: ListBackups) -> Result<api::Backups, 
 pub(crate) async fn add_backup(
     call: Call,
     _: AddBackup,
-    new: api::BackupSetup,
+    new: api::NewBackup,
 ) -> Result<api::BackupInfo, Failure> {
     Ok(call.services.operator().await?.backups().add(new).boxed().await?)
 }
@@ -55,14 +54,14 @@ pub(crate) async fn restore(
     request: api::BackupRestore,
 ) -> Result<LineStream<api::BackupRestoreLine>, Failure> {
     let events = call.services.operator().await?.restore_backup(request.into()).await?;
-    Ok(Box::pin(events.filter_map(|event| std::future::ready(event.line.into_line()))))
+    Ok(Box::pin(events.filter_map(|event| std::future::ready(event.into_line()))))
 }
 
 pub(crate) async fn restore_snapshot(
     call: Call,
     _: RestoreBackupSnapshot,
     request: api::BackupSnapshotRestore,
-) -> Result<LineStream<CodedLine<api::BackupRestoreEvent>>, Failure> {
+) -> Result<LineStream<api::BackupRestoreEvent>, Failure> {
     Ok(call.services.operator().await?.restore_backup(request).await?)
 }
 
@@ -98,7 +97,7 @@ pub(crate) async fn check_backup(
     Ok(call.services.operator().await?.backups().check_proposal(proposal).boxed().await?)
 }
 
-pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::AlertList, Failure> {
+pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {
     Ok(call.services.operator().await?.alerts().await?)
 }
 

@@ -38,8 +38,10 @@ pub(crate) async fn remove(call: Call, _: RemoveOidc) -> Result<(), Failure> {
 }
 
 pub(crate) async fn offer(call: Call, _: GetOidcOffer) -> Result<api::OidcOffer, Failure> {
-    let mut offer = api::OidcOffer::default();
-    offer.provider = call.shared.services.keys.oidc_visits.provider_name().await?;
+    let mut offer = api::OidcOffer {
+        provider: call.shared.services.keys.oidc_visits.provider_name().await?,
+        ..api::OidcOffer::default()
+    };
     if offer.provider.is_some() {
         offer.origin = call.shared.config.link_url().map(|url| url.to_string());
     }

@@ -31,7 +31,7 @@ pub(crate) async fn list(call: Call, params: ListRecentFiles) -> Result<WithHead
     let authors = call.services.authors(author_keys(&page.files)).await?;
     let files = page.files.into_iter().filter_map(|file| recent_file(file, &authors)).collect();
     let next = page.next.map(|cursor| cursor.to_string());
-    Ok(with_consistency(RecentFiles::new(files, next), consistency))
+    Ok(with_consistency(RecentFiles { files, next }, consistency))
 }
 
 /// The keys that saved these files, each once.
@@ -53,8 +53,11 @@ fn recent_file(
     let is_new = first_save.as_ref().is_some_and(|first| {
         first.by == last_save.by && first.created_at.0.abs_diff(last_save.created_at.0) <= ADDING_MILLIS
     });
-    let mut file = RecentFile::new(file_entry(live)?, last_save.created_at, is_new);
-    file.saved_by = author(&last_save);
-    file.added_by = first_save.as_ref().and_then(author);
-    Some(file)
+    Some(RecentFile {
+        file: file_entry(live)?,
+        saved_at: last_save.created_at,
+        saved_by: author(&last_save),
+        is_new,
+        added_by: first_save.as_ref().and_then(author),
+    })
 }

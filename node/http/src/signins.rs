@@ -33,7 +33,7 @@ pub(crate) async fn redeem(
 }
 
 pub(crate) async fn setup_state(call: Call, _: GetSetup) -> Result<api::SetupState, Failure> {
-    Ok(api::SetupState::new(call.shared.services.first_run.has_users().await?))
+    Ok(api::SetupState { has_users: call.shared.services.first_run.has_users().await? })
 }
 
 pub(crate) async fn create_setup_code(call: Call, _: CreateSetupCode) -> Result<api::SetupCode, Failure> {

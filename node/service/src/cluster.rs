@@ -283,9 +283,11 @@ impl Cluster {
         let roster = self.handles.roster_status.borrow().roster().cloned();
         let ids: Vec<&NodeId> = roster.iter().flat_map(|roster| roster.members.keys()).collect();
         let mut members: Vec<_> = ids.iter().filter_map(|id| view.member(id)).collect();
-        let mut info = api::LoginInfo::default();
-        info.is_complete = members.len() == ids.len() && self.reaches_majority();
-        info.local_name = self.local_name();
+        let mut info = api::LoginInfo {
+            is_complete: members.len() == ids.len() && self.reaches_majority(),
+            local_name: self.local_name(),
+            ..api::LoginInfo::default()
+        };
         members.retain(|member| member.metadata.http_port != 0);
         members.sort_by_key(|member| !member.state.is_reachable());
         for member in members {

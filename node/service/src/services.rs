@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use futures::future::BoxFuture;
+use kepler_api::DiskRequest;
+use kepler_api::wire::Question;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
 use tokio::sync::Notify;
 
 use crate::backups::Backups;
-use crate::browsing::thumbnails::Prerenderer;
+use crate::browsing::thumbnails::{Prerenderer, remote};
 use crate::cluster::health_watch::HealthWatch;
 use crate::{Config, Limits, browsing, cluster, files, history, people, storage};
 
@@ -24,10 +26,8 @@ pub struct Services {
     pub past: Arc<storage::Past>,
     /// Answers other members' questions about this node.
     pub responder: Arc<storage::Responder>,
-    /// The disks of this node and of other members.
-    pub disks: Arc<storage::MemberDisks>,
-    /// Gives back the room of refused writes.
-    pub discards: Arc<storage::Discards>,
+    pub(crate) disks: Arc<storage::MemberDisks>,
+    pub(crate) discards: Arc<storage::Discards>,
     pub(crate) names: Arc<storage::Names>,
     pub(crate) reader: Arc<storage::Reader>,
     pub(crate) writer: Arc<storage::Writer>,
@@ -155,9 +155,30 @@ impl Services {
         chores::spawn(self, handles);
     }
 
-    /// Renders a thumbnail for another member. Returns the encoded answer, or `None` if `call` asks for something else.
-    pub fn answer_thumbnail_request<'a>(&'a self, call: &'a [u8]) -> BoxFuture<'a, Option<Vec<u8>>> {
-        Box::pin(browsing::thumbnails::remote::answer(&self.files, &self.thumbnails, call))
+    /// The encoded reply to a question of the member with the identity key `sender`; `None` if this node cannot answer.
+    pub fn answer_member(&self, sender: [u8; 32], question: Question) -> BoxFuture<'_, Option<Vec<u8>>> {
+        Box::pin(async move {
+            let reply = match question {
+                Question::ListDisks => minicbor::to_vec(self.disks.answer_with_disks(None).await),
+                Question::ChangeDisk { action, disk, force } => {
+                    let change = DiskRequest { action, disk, force };
+                    minicbor::to_vec(self.disks.answer_with_disks(Some(change)).await)
+                }
+                Question::TryBackupFolder(path) => {
+                    minicbor::to_vec(self.disks.answer_about_folder(&path).await)
+                }
+                Question::Discard(abandoned) => minicbor::to_vec(self.discards.answer(abandoned).await),
+                Question::EnterRound(plan, round) => {
+                    minicbor::to_vec(self.lock_out_rounds.answer(sender, plan, round).await)
+                }
+                Question::RenderThumbnail { name, version, is_large } => {
+                    let rendering = remote::answer(&self.files, &self.thumbnails, &name, version, is_large);
+                    minicbor::to_vec(Box::pin(rendering).await)
+                }
+                question => minicbor::to_vec(self.responder.answer(question).await?),
+            };
+            Some(reply.expect("writing to memory cannot fail"))
+        })
     }
 
     /// Waits until the writes in progress have ended.

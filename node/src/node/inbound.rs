@@ -6,8 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kepler_api::wire::Question;
 use kepler_base::telemetry::Metrics;
-use kepler_chunks::disks::message::DiskQuestion;
-use kepler_chunks::room::message::RoomRequest;
 use kepler_net::swarm;
 use kepler_net::swarm::{Inbound, Refusal};
 use kepler_replication::catalog::CatalogHandle;
@@ -16,7 +14,6 @@ use kepler_service::Services;
 use kepler_store as store;
 use kepler_store::{Store, Unreadable};
 use kepler_types::chunk::{Chunk, ChunkId};
-use kepler_types::lock_out::RoundRequest;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 use tokio::sync::mpsc;
@@ -63,28 +60,13 @@ pub(super) async fn answer(
 
 /// Answers a call of `/kepler/operations/1`.
 async fn answer_operator(call: Inbound, services: Arc<Services>) {
-    let answer = if let Ok(question) = minicbor::decode::<Question>(&call.body) {
-        if question == Question::Health {
-            if let Some(report) = services.responder.own_report().await {
-                call.reply.send(report.into_answer().into());
-            }
-            return;
-        }
-        let Some(answer) = services.responder.answer(question).await else { return };
-        minicbor::to_vec(answer)
-    } else if let Ok(question) = minicbor::decode::<DiskQuestion>(&call.body) {
-        minicbor::to_vec(services.disks.answer(question).await)
-    } else if let Ok(request) = minicbor::decode::<RoomRequest>(&call.body) {
-        minicbor::to_vec(services.discards.answer(request).await)
-    } else if let Ok(request) = minicbor::decode::<RoundRequest>(&call.body) {
-        minicbor::to_vec(services.lock_out_rounds.answer(call.from.key, request).await)
-    } else if let Some(answer) = services.answer_thumbnail_request(&call.body).await {
-        Ok(answer)
-    } else {
+    let Ok(question) = minicbor::decode::<Question>(&call.body) else {
         debug!(peer = %call.from.node, "unknown peer request");
         return;
     };
-    call.reply.send(answer.expect("an answer of ours encodes").into());
+    if let Some(reply) = services.answer_member(call.from.key, question).await {
+        call.reply.send(reply.into());
+    }
 }
 
 /// The store as peers meet it.

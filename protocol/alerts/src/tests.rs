@@ -34,8 +34,7 @@ const SENDER: &str = "Reported by KeplerFS on a.";
 const LEAD: &str = "Everything works.\nSaving works.\nAll safe.\n1 GiB free.";
 
 fn summary(saving: &str, files: &str, room: &str) -> Summary {
-    let mut summary = Summary::default();
-    summary.headline = "Everything works.".to_owned();
+    let mut summary = Summary { headline: "Everything works.".to_owned(), ..Summary::default() };
     summary.saving.text = saving.to_owned();
     summary.files.text = files.to_owned();
     summary.room.text = room.to_owned();

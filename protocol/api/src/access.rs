@@ -11,6 +11,7 @@ use crate::UserInfo;
 /// `POST /v1/keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewKey {
     /// A label.
     #[serde(default)]
@@ -30,6 +31,7 @@ pub struct NewKey {
 
 /// A key with its secret. Only a link's secret can be shown again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct CreatedKey {
     /// Its id, which is the access key in S3 and the user in WebDAV.
     pub id: KeyId,
@@ -45,6 +47,7 @@ pub struct CreatedKey {
 
 /// One page of `GET /v1/keys`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Keys {
     /// Keys that were not revoked, by id.
     pub keys: Vec<KeyInfo>,
@@ -55,6 +58,7 @@ pub struct Keys {
 
 /// A key without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct KeyInfo {
     /// Its id.
     pub id: KeyId,
@@ -118,6 +122,7 @@ impl KeyInfo {
 
 /// `GET /v1/me`: who asks, and what they may do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Me {
     /// The id of their key; `root`, or `anyone` who sends none.
     pub id: CallerId,
@@ -141,6 +146,7 @@ pub struct Me {
 
 /// The response to `GET /v1/handover`, and the body of `POST /v1/handover`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Handover {
     /// The client's token, encrypted so that only the nodes of this cluster can read it.
     pub ticket: String,
@@ -149,8 +155,16 @@ pub struct Handover {
     pub expires_in_secs: u64,
 }
 
+impl Handover {
+    /// A request to redeem this ticket.
+    pub const fn new(ticket: String) -> Self {
+        Self { ticket, expires_in_secs: 0 }
+    }
+}
+
 /// The response to `POST /v1/handover`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HandedOver {
     /// The token that the ticket was issued for.
     pub token: String,
@@ -159,6 +173,7 @@ pub struct HandedOver {
 /// `POST /v1/signins`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewSignIn {
     /// The name of the device's key.
     #[serde(default)]
@@ -173,6 +188,7 @@ pub struct NewSignIn {
 
 /// A one-time code that signs a device in.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct CreatedSignIn {
     /// The id that the device's key will have.
     pub id: KeyId,
@@ -185,14 +201,23 @@ pub struct CreatedSignIn {
 /// `POST /v1/signins/redeem`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RedeemSignIn {
     /// The one-time code.
     pub code: String,
 }
 
+impl RedeemSignIn {
+    /// A request to redeem this code.
+    pub const fn new(code: String) -> Self {
+        Self { code }
+    }
+}
+
 /// `POST /v1/unlock`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Unlock {
     /// The `ID.SECRET` in the link's address.
     pub token: String,
@@ -200,16 +225,32 @@ pub struct Unlock {
     pub password: String,
 }
 
+impl Unlock {
+    /// A request to open a link with its password.
+    pub const fn new(token: String, password: String) -> Self {
+        Self { token, password }
+    }
+}
+
 /// `POST /v1/password/confirm`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PasswordConfirmation {
     /// The password of the caller's user.
     pub password: String,
 }
 
+impl PasswordConfirmation {
+    /// A request to confirm this password.
+    pub const fn new(password: String) -> Self {
+        Self { password }
+    }
+}
+
 /// What a one-time code or a password is exchanged for.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Token {
     /// The bearer token for further requests.
     pub token: String,
@@ -217,6 +258,7 @@ pub struct Token {
 
 /// `GET /v1/quotas`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Quotas {
     /// By folder.
     pub quotas: Vec<Quota>,
@@ -225,7 +267,15 @@ pub struct Quotas {
 /// `PUT /v1/quotas/{name}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewQuota {
     /// Bytes that the files in the folder may have together.
     pub bytes: u64,
+}
+
+impl NewQuota {
+    /// A quota of so many bytes.
+    pub const fn new(bytes: u64) -> Self {
+        Self { bytes }
+    }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/address`
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct AddressInfo {
     /// The cluster's id, once every member confirms it at `GET /healthz`.
     pub cluster_id: Option<ClusterId>,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// `POST /v1/archives`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewArchive {
     /// The folder; empty or `/` for the whole store.
     pub folder: String,
@@ -16,6 +17,7 @@ pub struct NewArchive {
 
 /// An address that downloads an archive without a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ArchiveLink {
     /// The path and query.
     pub url: String,

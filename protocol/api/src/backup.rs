@@ -11,22 +11,43 @@ use serde::{Deserialize, Serialize};
 /// `POST /v1/backups`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-// Clients that are generated from the OpenAPI document know it by this name.
-#[schemars(rename = "NewBackup")]
-pub struct BackupSetup {
-    /// The basic settings.
-    #[serde(flatten)]
-    pub backup: NewBackup,
-    /// Further settings. Every member must run a release that has them.
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct NewBackup {
+    /// 1 to 40 letters, digits, `-` and `_`.
+    pub name: String,
+    /// `s3:https://HOST/BUCKET/PREFIX` or `NODE:/PATH`.
+    pub target: String,
+    /// What opens the repository.
+    pub secrets: BackupSecrets,
+    /// Seconds between two runs; a day if absent.
+    pub every_secs: Option<u64>,
+    /// Delete nothing but locks.
+    #[serde(default)]
+    pub append_only: bool,
+    /// Further settings.
     #[serde(default, skip_serializing_if = "BackupOptions::is_default")]
     pub options: BackupOptions,
+}
+
+impl NewBackup {
+    /// A daily backup with the default settings.
+    pub fn new(name: String, target: String, secrets: BackupSecrets) -> Self {
+        Self {
+            name,
+            target,
+            secrets,
+            every_secs: None,
+            append_only: false,
+            options: BackupOptions::default(),
+        }
+    }
 }
 
 /// The further settings of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(default)]
 #[cbor(map)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupOptions {
     /// Folders of the store to leave out; at most 64.
     #[n(0)]
@@ -60,7 +81,7 @@ impl BackupOptions {
 /// `PATCH /v1/backups/{name}`. An absent field keeps its value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupChange {
     /// Seconds between two runs.
     pub every_secs: Option<u64>,
@@ -88,6 +109,7 @@ pub struct BackupChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(default)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupRetention {
     /// Days.
     #[n(0)]
@@ -109,25 +131,9 @@ impl Default for BackupRetention {
     }
 }
 
-/// `POST /v1/backups`, without options.
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NewBackup {
-    /// 1 to 40 letters, digits, `-` and `_`.
-    pub name: String,
-    /// `s3:https://HOST/BUCKET/PREFIX` or `NODE:/PATH`.
-    pub target: String,
-    /// What opens the repository.
-    pub secrets: BackupSecrets,
-    /// Seconds between two runs; a day if absent.
-    pub every_secs: Option<u64>,
-    /// Delete nothing but locks.
-    #[serde(default)]
-    pub append_only: bool,
-}
-
 /// What opens a repository.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupSecrets {
     /// The repository's password.
     pub password: String,
@@ -135,8 +141,16 @@ pub struct BackupSecrets {
     pub s3: Option<S3Credentials>,
 }
 
+impl BackupSecrets {
+    /// The secrets of a repository on a disk. An S3 target also needs `s3`.
+    pub const fn new(password: String) -> Self {
+        Self { password, s3: None }
+    }
+}
+
 /// The credentials of an S3 target.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct S3Credentials {
     /// `AWS_ACCESS_KEY_ID`
     pub key_id: String,
@@ -148,8 +162,16 @@ pub struct S3Credentials {
     pub region: Option<String>,
 }
 
+impl S3Credentials {
+    /// Credentials without a session token or a region.
+    pub const fn new(key_id: String, secret: String) -> Self {
+        Self { key_id, secret, token: None, region: None }
+    }
+}
+
 /// `GET /v1/backups`
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Backups {
     /// By name.
     pub backups: Vec<BackupInfo>,
@@ -157,6 +179,7 @@ pub struct Backups {
 
 /// A backup and its state.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupInfo {
     /// Its name.
     pub name: String,
@@ -196,6 +219,7 @@ pub struct BackupInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum BackupTask {
     /// Opens it. The first time, this creates it if the target is empty.
     #[n(0)]
@@ -214,14 +238,23 @@ pub enum BackupTask {
 /// `POST /v1/backups/{name}`
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupRequest {
     /// The task to queue.
     pub task: BackupTask,
 }
 
+impl BackupRequest {
+    /// A request to queue `task`.
+    pub const fn new(task: BackupTask) -> Self {
+        Self { task }
+    }
+}
+
 /// A task that runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupProgress {
     /// The task.
     #[n(0)]
@@ -243,6 +276,7 @@ pub struct BackupProgress {
 /// How a task ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupAttempt {
     /// The task.
     #[n(0)]
@@ -258,6 +292,7 @@ pub struct BackupAttempt {
 /// A restic snapshot that a run has written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupSnapshot {
     /// Its short id.
     #[n(0)]
@@ -288,6 +323,7 @@ pub struct BackupSnapshot {
 /// A file that was left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SkippedFile {
     /// Its name.
     #[n(0)]
@@ -300,6 +336,7 @@ pub struct SkippedFile {
 /// `POST /v1/alerts`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewAlert {
     /// Where messages are posted.
     pub url: String,
@@ -310,10 +347,17 @@ pub struct NewAlert {
     pub after_secs: Option<u64>,
 }
 
+impl NewAlert {
+    /// An alert that posts to `url` when a problem starts or ends.
+    pub const fn new(url: String) -> Self {
+        Self { url, heartbeat: false, after_secs: None }
+    }
+}
+
 /// `POST /v1/email-alerts`
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewEmailAlert {
     /// The recipient's address, alone or as `Name <address>`.
     pub to: String,
@@ -332,6 +376,7 @@ pub struct NewEmailAlert {
 /// An alert, without the secret part of its URL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct AlertInfo {
     /// Its id.
     #[n(0)]
@@ -350,6 +395,7 @@ pub struct AlertInfo {
 /// An alert whose receiver keeps refusing a node's messages, or cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FailingAlert {
     /// The alert's id.
     #[n(0)]
@@ -362,18 +408,10 @@ pub struct FailingAlert {
     pub error: String,
 }
 
-/// The alerts of an [`AlertList`].
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Alerts {
-    /// By id.
-    pub alerts: Vec<AlertInfo>,
-}
-
 /// `GET /v1/alerts`
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Alerts")]
-#[non_exhaustive]
-pub struct AlertList {
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Alerts {
     /// By id.
     pub alerts: Vec<AlertInfo>,
     /// The address to which each e-mail alert is sent, by the alert's id.

@@ -8,7 +8,7 @@ use crate::backup::{BackupOptions, S3Credentials};
 /// `POST /v1/backup-check`: a new backup without its password.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupProposal {
     /// 1 to 40 letters, digits, `-` and `_`.
     pub name: String,
@@ -31,7 +31,7 @@ pub struct BackupProposal {
 
 /// The answer to `POST /v1/backup-check`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupCheck {
     /// The target, as the backup will show it.
     pub target: String,
@@ -53,13 +53,13 @@ pub struct BackupCheck {
 /// What a check has found at a backup's target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum BackupTargetState {
     /// It has no repository yet.
     Empty,
     /// It has a repository, which opens only with its own password.
     Repository,
-    /// Its machine runs a release that cannot check it.
+    /// It was not checked.
     #[default]
     Unchecked,
     /// A backup to it would fail.
@@ -68,7 +68,7 @@ pub enum BackupTargetState {
 
 /// How to read a backup after its cluster is lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RecoverySteps {
     /// What to do first, as a sentence.
     pub preparation: String,

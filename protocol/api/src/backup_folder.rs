@@ -10,7 +10,7 @@ use crate::backup_restore::BackupSource;
 /// `POST /v1/backup-snapshots/folder`
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupFolderQuery {
     /// The repository.
     pub from: BackupSource,
@@ -31,7 +31,7 @@ impl BackupFolderQuery {
 
 /// The answer to `POST /v1/backup-snapshots/folder`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupFolder {
     /// At most 1,000: the folders by name, and then the files.
     pub entries: Vec<BackupFolderEntry>,
@@ -43,7 +43,7 @@ pub struct BackupFolder {
 
 /// A file, link or folder in a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupFolderEntry {
     /// Its whole path. That of a folder ends with a slash.
     pub name: Name,
@@ -51,11 +51,4 @@ pub struct BackupFolderEntry {
     pub size: u64,
     /// When the file was modified, RFC 3339. Null for a folder.
     pub modified: Option<String>,
-}
-
-impl BackupFolderEntry {
-    /// An entry of `size` bytes.
-    pub const fn new(name: Name, size: u64) -> Self {
-        Self { name, size, modified: None }
-    }
 }

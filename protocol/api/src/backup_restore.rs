@@ -11,14 +11,23 @@ use crate::backup::{BackupSecrets, SkippedFile};
 /// `POST /v1/backup-target`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupTarget {
     /// `s3:https://HOST/BUCKET/PREFIX` or `NODE:/PATH`.
     pub target: String,
 }
 
+impl BackupTarget {
+    /// A request to check `target`.
+    pub const fn new(target: String) -> Self {
+        Self { target }
+    }
+}
+
 /// The repository to read. A disk must be on the node that is asked.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupSource {
     /// The name of one of this cluster's backups, or with `secrets` a target.
     pub backup: String,
@@ -26,8 +35,16 @@ pub struct BackupSource {
     pub secrets: Option<BackupSecrets>,
 }
 
+impl BackupSource {
+    /// One of this cluster's backups. A target also needs `secrets`.
+    pub const fn new(backup: String) -> Self {
+        Self { backup, secrets: None }
+    }
+}
+
 /// The answer to `POST /v1/backup-snapshots`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupSnapshots {
     /// The snapshots that clusters have written, the newest first.
     pub snapshots: Vec<ListedBackupSnapshot>,
@@ -37,6 +54,7 @@ pub struct BackupSnapshots {
 
 /// A snapshot in a repository.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ListedBackupSnapshot {
     /// Its short id.
     pub id: String,
@@ -57,6 +75,7 @@ pub struct ListedBackupSnapshot {
 /// `POST /v1/backup-snapshots/restore`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupSnapshotRestore {
     /// The repository.
     pub from: BackupSource,
@@ -74,14 +93,22 @@ pub struct BackupSnapshotRestore {
     pub dry_run: bool,
 }
 
+impl BackupSnapshotRestore {
+    /// A restore of the whole newest snapshot.
+    pub const fn new(from: BackupSource) -> Self {
+        Self { from, snapshot: None, path: None, to: None, replace: false, dry_run: false }
+    }
+}
+
 /// A line of the answer to `POST /v1/backup-snapshots/restore`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "lowercase")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum BackupRestoreEvent {
     /// Sent once, before anything is changed.
     Plan(BackupRestorePlan),
     /// Sent twice a second.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {
         /// Bytes of files.
         done: u64,
@@ -89,6 +116,7 @@ pub enum BackupRestoreEvent {
         total: u64,
     },
     /// In a dry run, a file that would be changed.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Change {
         /// Its name.
         name: Name,
@@ -96,14 +124,25 @@ pub enum BackupRestoreEvent {
         action: BackupRestoreAction,
     },
     /// Something that an admin should know, and that is no failure.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Warning {
         /// What it is.
         text: String,
     },
     /// Something was not restored. The restore goes on.
-    #[schemars(transform = crate::added_fields::code)]
-    Failed(SkippedFile),
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+    Failed {
+        /// Its name.
+        name: String,
+        /// Why.
+        problem: String,
+        /// The `reason` or `type` of the matching problem, for common causes.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        #[schemars(with = "String")]
+        code: Option<String>,
+    },
     /// The last line of a restore that could not go on.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Stopped {
         /// Why.
         problem: String,
@@ -115,6 +154,7 @@ pub enum BackupRestoreEvent {
 /// What a restore does to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum BackupRestoreAction {
     /// Writes it under a free name.
     Create,
@@ -126,6 +166,7 @@ pub enum BackupRestoreAction {
 
 /// What a restore is about to do.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupRestorePlan {
     /// The snapshot that it reads.
     pub snapshot: ListedBackupSnapshot,
@@ -150,6 +191,7 @@ pub struct BackupRestorePlan {
 /// `POST /v1/backup-restore`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupRestore {
     /// An S3 target, or a disk of the node that is asked.
     pub target: String,
@@ -159,11 +201,20 @@ pub struct BackupRestore {
     pub snapshot: Option<String>,
 }
 
+impl BackupRestore {
+    /// A restore of the newest snapshot at `target`.
+    pub const fn new(target: String, secrets: BackupSecrets) -> Self {
+        Self { target, secrets, snapshot: None }
+    }
+}
+
 /// A line of the answer to `POST /v1/backup-restore`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum BackupRestoreLine {
     /// Sent twice a second.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {
         /// Bytes of files.
         done: u64,
@@ -173,6 +224,7 @@ pub enum BackupRestoreLine {
     /// Something was not restored. The restore goes on.
     Failed(SkippedFile),
     /// The last line of a restore that could not go on.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Stopped {
         /// Why.
         problem: String,
@@ -183,6 +235,7 @@ pub enum BackupRestoreLine {
 
 /// What a restore from a backup has done.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct BackupRestored {
     /// The snapshot's short id.
     pub snapshot: String,
@@ -215,7 +268,9 @@ impl From<BackupRestoreLine> for BackupRestoreEvent {
     fn from(line: BackupRestoreLine) -> Self {
         match line {
             BackupRestoreLine::Progress { done, total } => Self::Progress { done, total },
-            BackupRestoreLine::Failed(file) => Self::Failed(file),
+            BackupRestoreLine::Failed(SkippedFile { name, problem }) => {
+                Self::Failed { name, problem, code: None }
+            }
             BackupRestoreLine::Stopped { problem } => Self::Stopped { problem },
             BackupRestoreLine::Total(total) => Self::Total(total),
         }
@@ -227,7 +282,9 @@ impl BackupRestoreEvent {
     pub fn into_line(self) -> Option<BackupRestoreLine> {
         match self {
             Self::Progress { done, total } => Some(BackupRestoreLine::Progress { done, total }),
-            Self::Failed(file) => Some(BackupRestoreLine::Failed(file)),
+            Self::Failed { name, problem, .. } => {
+                Some(BackupRestoreLine::Failed(SkippedFile { name, problem }))
+            }
             Self::Stopped { problem } => Some(BackupRestoreLine::Stopped { problem }),
             Self::Total(total) => Some(BackupRestoreLine::Total(total)),
             Self::Plan(_) | Self::Change { .. } | Self::Warning { .. } => None,

@@ -25,12 +25,18 @@ pub fn scope_digest(caller: &Caller, prefix: &str) -> Option<String> {
 
 /// The response to `GET /v1/changes`: the changed names, and what happens to whole folders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Changes")]
-#[non_exhaustive]
-pub struct ChangePage {
-    /// The names.
-    #[serde(flatten)]
-    pub names: Changes,
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Changes {
+    /// The names that changed after the request's cursor, each once, in the order of their last change.
+    pub changes: Vec<ChangedName>,
+    /// Pass as `cursor` to continue.
+    pub cursor: String,
+    /// Whether further changes may be waiting.
+    pub more: bool,
+    /// Whether the caller may list every name with the prefix. Otherwise the cursor may have passed changes to others.
+    pub complete: bool,
+    /// The size of this node's chunks, for computing the CID that a local file would get.
+    pub chunk_bytes: u64,
     /// The folders that names are leaving or entering, because a move or a recursive delete is running. A waiting request
     /// does not end when that has finished.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -43,15 +49,9 @@ pub struct ChangePage {
     pub shared_folders: BTreeMap<String, Name>,
 }
 
-impl From<Changes> for ChangePage {
-    fn from(names: Changes) -> Self {
-        Self { names, moving: Vec::new(), moved: Vec::new(), shared_folders: BTreeMap::new() }
-    }
-}
-
 /// A folder that has got another name. Its files are still arriving while it is in `moving`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MovedFolder {
     /// The old name.
     pub from: Name,
@@ -61,30 +61,9 @@ pub struct MovedFolder {
     pub versions: Vec<String>,
 }
 
-impl MovedFolder {
-    /// The move from one name to another that has ended these versions.
-    pub const fn new(from: Name, to: Name, versions: Vec<String>) -> Self {
-        Self { from, to, versions }
-    }
-}
-
-/// The names of one page of `GET /v1/changes`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Changes {
-    /// The names that changed after the request's cursor, each once, in the order of their last change.
-    pub changes: Vec<ChangedName>,
-    /// Pass as `cursor` to continue.
-    pub cursor: String,
-    /// Whether further changes may be waiting.
-    pub more: bool,
-    /// Whether the caller may list every name with the prefix. Otherwise the cursor may have passed changes to others.
-    pub complete: bool,
-    /// The size of this node's chunks, for computing the CID that a local file would get.
-    pub chunk_bytes: u64,
-}
-
 /// The current state of a name that changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ChangedName {
     /// The name.
     pub name: Name,

@@ -14,6 +14,7 @@ use crate::{Bandwidth, HealthProblem, HostFinding, HostStatus, Queued, Space, St
 
 /// `GET /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Cluster {
     /// Every member the answering node knows, itself included.
     pub members: Vec<MemberInfo>,
@@ -29,6 +30,7 @@ pub struct Cluster {
 
 /// A member as the answering node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MemberInfo {
     /// Node id.
     pub id: NodeId,
@@ -73,6 +75,7 @@ pub struct MemberInfo {
 /// How two members are connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum LinkPath {
     /// By a TCP connection between the two.
     Direct,
@@ -82,6 +85,7 @@ pub enum LinkPath {
 
 /// Which ring the answering node sees.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RingInfo {
     /// Algorithm and constants; nodes with others are not admitted.
     pub version: String,
@@ -91,6 +95,7 @@ pub struct RingInfo {
 
 /// The agreed, numbered list of members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RosterInfo {
     /// Its number.
     pub number: u64,
@@ -102,16 +107,16 @@ pub struct RosterInfo {
     pub forget_after_secs: u64,
     /// The format level that all its members understand.
     pub level: Level,
-    /// The cluster's id, as `CLUSTER_ID` takes it. Releases before 0.2.0 do not report it.
+    /// The cluster's id, as `CLUSTER_ID` takes it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cluster_id: Option<ClusterId>,
     /// How large chunks are stored: `copies`, `2+1`, `4+2` or `8+3`.
     #[serde(default)]
     pub redundancy: Redundancy,
-    /// The copies of a chunk that is not coded. Releases before 0.2.0 do not report it.
+    /// The copies of a chunk that is not coded.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub copies: Option<usize>,
-    /// The members that vote on each name, if there are as many. An earlier release has `replication_factor` of them.
+    /// The members that vote on each name, if there are as many.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub voters: Option<u16>,
     /// The small members that vote, and store data only while another member is off.
@@ -124,6 +129,7 @@ pub struct RosterInfo {
 
 /// `GET /v1/ring`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RingDump {
     /// Version and digest.
     pub ring: RingInfo,
@@ -135,6 +141,7 @@ pub struct RingDump {
 
 /// A token on the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct TokenInfo {
     /// 16 hex digits.
     pub token: String,
@@ -144,6 +151,7 @@ pub struct TokenInfo {
 
 /// `GET /v1/status`: what the answering node itself holds and does.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NodeStatus {
     /// Node id.
     pub id: NodeId,
@@ -173,6 +181,7 @@ pub struct NodeStatus {
 
 /// Disk use of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct StorageStatus {
     /// Chunks stored.
     pub chunks: u64,
@@ -189,6 +198,7 @@ pub struct StorageStatus {
 
 /// The replication queue of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct QueueStatus {
     /// Rows waiting.
     pub depth: u64,
@@ -204,6 +214,7 @@ pub struct QueueStatus {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum HealthStatus {
     /// Everything is where it belongs, as often as it should be.
     #[default]
@@ -219,6 +230,7 @@ pub enum HealthStatus {
 /// `GET /v1/health`: the cluster, as the answering node learns it from all members. Sums are over the
 /// members that answered.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Health {
     /// One word.
     pub status: HealthStatus,
@@ -283,6 +295,7 @@ pub struct Health {
 
 /// The history of the whole store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HistoryStatus {
     /// Replaced, deleted and moved versions that are kept.
     pub versions: u64,
@@ -297,6 +310,7 @@ pub struct HistoryStatus {
 /// Copies that are to be made, and how fast they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RepairProgress {
     /// Bytes of the copies that owners lack.
     #[n(0)]
@@ -321,6 +335,7 @@ impl RepairProgress {
 /// What one node knows of its own chunks, and what it does about them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NodeHealth {
     /// The node.
     #[n(0)]
@@ -381,7 +396,7 @@ pub struct NodeHealth {
     #[n(17)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<RepairProgress>,
-    /// Its machine. Releases before 0.2.0 do not report it.
+    /// Its machine.
     #[n(20)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostStatus>,
@@ -468,6 +483,7 @@ pub struct NodeHealth {
 /// Chunks that lack a copy or shard only because an owner is away, and that repair leaves alone during its delay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Awaited {
     /// Those of which this node is the first reachable owner.
     #[n(0)]
@@ -546,6 +562,7 @@ pub const MAX_LISTED: usize = 1024;
 /// The last or present pass over all chunks of a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ScrubStatus {
     /// When the last whole pass ended, RFC 3339.
     #[n(0)]
@@ -570,6 +587,7 @@ pub struct ScrubStatus {
 /// Something that a node waits for before it goes on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Waiting {
     /// What, in a few words; at most 256 bytes.
     #[n(0)]

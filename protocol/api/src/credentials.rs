@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 /// `POST /v1/credentials`
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewCredentials {
     /// The access key of S3.
     #[schemars(with = "String")]
@@ -26,8 +27,16 @@ pub struct NewCredentials {
     pub expires_in_secs: Option<u64>,
 }
 
+impl NewCredentials {
+    /// Credentials that never expire.
+    pub const fn new(access_key: ChosenId, secret_key: ChosenSecret, grants: Vec<Grant>) -> Self {
+        Self { access_key, secret_key, name: String::new(), grants, expires_in_secs: None }
+    }
+}
+
 /// Why a text cannot be chosen. It never repeats the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum InvalidCredentials {
     /// The access key is malformed.
     #[error(

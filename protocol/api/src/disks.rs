@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 /// Identifies a disk within its node, wherever it is mounted. It is drawn at random, and written as 8 hex digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
+#[allow(clippy::exhaustive_structs, reason = "an id gains no field")]
 pub struct DiskId(#[n(0)] pub u32);
 
 impl DiskId {
@@ -41,6 +42,7 @@ text_in_json!(DiskId);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "kebab-case")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum DiskState {
     /// It is read and written.
     #[default]
@@ -90,6 +92,7 @@ impl DiskState {
 /// One disk of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct DiskStatus {
     /// `00000000` for the data directory; null for a listed folder that holds no disk of this node.
     #[n(0)]
@@ -133,6 +136,7 @@ pub struct DiskStatus {
 /// The folder `adopted/` on a disk that came from another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Adopted {
     /// The bytes of its files.
     #[n(0)]
@@ -156,6 +160,7 @@ impl DiskStatus {
 
 /// `GET /v1/disks`, and the answer to `POST /v1/disks`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NodeDisks {
     /// The node that has the disks.
     pub node: NodeId,
@@ -166,6 +171,7 @@ pub struct NodeDisks {
 /// `POST /v1/disks`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct DiskRequest {
     /// What to do.
     pub action: DiskAction,
@@ -176,10 +182,18 @@ pub struct DiskRequest {
     pub force: bool,
 }
 
+impl DiskRequest {
+    /// A request to apply `action` to a disk, without force.
+    pub const fn new(action: DiskAction, disk: String) -> Self {
+        Self { action, disk, force: false }
+    }
+}
+
 /// What an operator does with a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum DiskAction {
     /// Move its chunks to the node's other disks.
     #[n(0)]

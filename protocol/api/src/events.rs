@@ -14,9 +14,11 @@ use crate::{HealthStatus, Status};
 /// Sent in place of the events that a client read too slowly to get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Lagged {
     /// Events were dropped.
     #[serde(rename = "lagged")]
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     By {
         /// How many events were dropped.
         missed: u64,
@@ -26,8 +28,10 @@ pub enum Lagged {
 /// One event of `GET /v1/events`; the server-sent event's name is its `type`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Event {
     /// A member changed its state.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Member {
         /// The member.
         node: NodeId,
@@ -35,21 +39,23 @@ pub enum Event {
         status: Status,
     },
     /// The answering node learned of a new version, whichever node wrote it.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Written {
         /// The name.
         name: Name,
         /// Version token.
         version: String,
-        /// When it was written, which may be long before the node learnt of it; a node of an earlier version does not say.
+        /// When it was written, which may be long before the node learnt of it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         created_at: Option<UnixMillis>,
         /// Whether it is a tombstone.
         deleted: bool,
-        /// The caller that wrote it; absent for the store's own writes and those of older nodes.
+        /// The caller that wrote it; absent for the store's own writes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<CallerId>,
     },
     /// Queued copies reached a node.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Delivered {
         /// The receiver.
         node: NodeId,
@@ -57,11 +63,13 @@ pub enum Event {
         chunks: u64,
     },
     /// A chunk failed its hash and was set aside.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Quarantined {
         /// The chunk.
         cid: ChunkId,
     },
     /// The roster changed.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Roster {
         /// Its number.
         number: u64,
@@ -69,11 +77,13 @@ pub enum Event {
         members: Vec<NodeId>,
     },
     /// The answering node became ready, or ceased to be.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Ready {
         /// Whether it is.
         ready: bool,
     },
     /// The answering node began to bring chunks to a node that lacks them.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     RepairStarted {
         /// The node that lacks them.
         node: NodeId,
@@ -81,6 +91,7 @@ pub enum Event {
         chunks: u64,
     },
     /// It has brought them.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Repaired {
         /// The receiver.
         node: NodeId,
@@ -90,6 +101,7 @@ pub enum Event {
         bytes: u64,
     },
     /// A chunk was sent to an owner. At most ten a second are reported.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Moved {
         /// The chunk.
         cid: ChunkId,
@@ -101,11 +113,13 @@ pub enum Event {
         bytes: u64,
     },
     /// Surplus copies were deleted here, all owners having promised to keep theirs.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Released {
         /// How many.
         chunks: u64,
     },
     /// Chunks that nothing refers to any more were deleted here.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Collected {
         /// How many.
         chunks: u64,
@@ -113,6 +127,7 @@ pub enum Event {
         bytes: u64,
     },
     /// A pass over all chunks of the answering node ended.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Scrubbed {
         /// Chunks hashed.
         checked: u64,
@@ -120,11 +135,13 @@ pub enum Event {
         bad: u64,
     },
     /// A name has concurrent versions since just now.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Conflict {
         /// The name.
         name: Name,
     },
     /// A node drains, so that it can leave.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Leaving {
         /// The node.
         node: NodeId,
@@ -132,6 +149,7 @@ pub enum Event {
         left_chunks: u64,
     },
     /// The word for the cluster's health changed, as the answering node sees it.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Health {
         /// The new word.
         status: HealthStatus,
@@ -152,6 +170,7 @@ impl Event {
 
 /// `GET /v1/recent`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Recent {
     /// The answering node.
     pub node: NodeId,
@@ -172,6 +191,7 @@ pub struct Recent {
 /// What was measured at one time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Sample {
     /// When, by the node's wall clock, RFC 3339.
     #[n(0)]
@@ -195,6 +215,7 @@ pub struct Sample {
 
 /// An event of `GET /v1/events` that has happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PastEvent {
     /// The node that reported it.
     pub node: NodeId,

@@ -18,6 +18,7 @@ pub const MAX_HISTORY_DAYS: u16 = 36_525;
 
 /// A current or earlier version of a name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HistoryVersion {
     /// The name.
     pub name: Name,
@@ -47,6 +48,7 @@ pub struct HistoryVersion {
 
 /// How a version ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct VersionEnd {
     /// When, RFC 3339.
     pub at: UnixMillis,
@@ -63,6 +65,7 @@ pub struct VersionEnd {
 /// Why a version ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum EndReason {
     /// Another version was written.
     Replaced,
@@ -74,6 +77,7 @@ pub enum EndReason {
 
 /// One page of `GET /v1/versions/{name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Versions {
     /// The name.
     pub name: Name,
@@ -86,6 +90,7 @@ pub struct Versions {
 
 /// One page of `GET /v1/trash`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Trash {
     /// The last version of each deleted name, by name.
     pub files: Vec<HistoryVersion>,
@@ -100,6 +105,7 @@ pub struct Trash {
 /// `POST /v1/restore`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RestoreRequest {
     /// A file, or a folder with its slash; `/` is the whole store.
     pub name: String,
@@ -123,8 +129,10 @@ pub struct RestoreRequest {
 /// One line of the answer to `POST /v1/restore`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum RestoreLine {
     /// The first line.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Started {
         /// The node's time. Restoring to it undoes this restore.
         at: UnixMillis,
@@ -133,6 +141,7 @@ pub enum RestoreLine {
         as_of: Option<String>,
     },
     /// What happens to a name. Sent for a dry run and for a single file.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Change {
         /// What happens.
         action: RestoreAction,
@@ -144,6 +153,7 @@ pub enum RestoreLine {
         size: u64,
     },
     /// Sent every half second.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {
         /// Names examined.
         done: u64,
@@ -156,7 +166,7 @@ pub enum RestoreLine {
         counts: RestoreCounts,
     },
     /// A name did not get the wanted state. It stays as it was, unless `older` is set.
-    #[schemars(transform = crate::added_fields::code)]
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Failed {
         /// The name.
         name: Name,
@@ -165,14 +175,23 @@ pub enum RestoreLine {
         /// It has an older version than the wanted one, and counts as `older` instead of `failed`.
         #[serde(skip_serializing_if = "std::ops::Not::not", default)]
         older: bool,
+        /// The `reason` or `type` of the matching problem, for common causes.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        #[schemars(with = "String")]
+        code: Option<String>,
     },
     /// The last line if this node cannot continue. The request can be repeated.
-    #[schemars(transform = crate::added_fields::code)]
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Stopped {
         /// Why.
         problem: String,
+        /// The `reason` or `type` of the matching problem, for common causes.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        #[schemars(with = "String")]
+        code: Option<String>,
     },
     /// The last line if all names were examined.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Total {
         /// What happened.
         counts: RestoreCounts,
@@ -182,6 +201,7 @@ pub enum RestoreLine {
 /// What a restore does with a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum RestoreAction {
     /// It exists again.
     Create,
@@ -193,6 +213,7 @@ pub enum RestoreAction {
 
 /// Numbers of names, by what a restore did with them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RestoreCounts {
     /// Names that exist again.
     pub created: u64,
@@ -246,6 +267,7 @@ impl std::ops::Add for RestoreCounts {
 
 /// `GET /v1/history`: the policy that applies to a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderHistory {
     /// The folder; `/` is the whole store.
     pub folder: String,
@@ -272,6 +294,7 @@ pub struct FolderHistory {
 
 /// A point in a folder's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct AsOf {
     /// Pass as `as_of` to mean the same point later.
     pub token: String,
@@ -284,6 +307,7 @@ pub struct AsOf {
 
 /// A name whose state at the time of a listing is not known exactly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Inexact {
     /// The name. It is listed with an older version, or not at all.
     pub name: Name,
@@ -294,6 +318,7 @@ pub struct Inexact {
 /// `PUT /v1/history`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewPolicy {
     /// How long earlier versions are kept.
     pub keep_secs: u64,
@@ -302,8 +327,16 @@ pub struct NewPolicy {
     pub min_secs: Option<u64>,
 }
 
+impl NewPolicy {
+    /// A policy that keeps earlier versions for so long.
+    pub const fn new(keep_secs: u64) -> Self {
+        Self { keep_secs, min_secs: None }
+    }
+}
+
 /// `GET /v1/history/usage`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HistoryUsages {
     /// The folder that was asked for, then its subfolders that have history, by name.
     pub folders: Vec<FolderUsage>,
@@ -311,6 +344,7 @@ pub struct HistoryUsages {
 
 /// The history in a folder and its subfolders.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderUsage {
     /// The folder; `/` is the whole store.
     pub folder: String,
@@ -324,6 +358,7 @@ pub struct FolderUsage {
 /// `POST /v1/snapshots`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewSnapshot {
     /// The folder; `/` is the whole store.
     pub folder: String,
@@ -332,8 +367,16 @@ pub struct NewSnapshot {
     pub name: Option<String>,
 }
 
+impl NewSnapshot {
+    /// A snapshot of `folder` that is named after its time.
+    pub const fn new(folder: String) -> Self {
+        Self { folder, name: None }
+    }
+}
+
 /// A snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SnapshotInfo {
     /// The folder; `/` is the whole store.
     pub folder: String,
@@ -348,6 +391,7 @@ pub struct SnapshotInfo {
 
 /// `GET /v1/snapshots`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Snapshots {
     /// The snapshots on, above and below the folder, oldest first.
     pub snapshots: Vec<SnapshotInfo>,
@@ -359,6 +403,7 @@ pub struct Snapshots {
 /// `POST /v1/purge`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PurgeRequest {
     /// A file, or a folder with its slash; `/` is the whole store.
     pub name: String,
@@ -370,9 +415,17 @@ pub struct PurgeRequest {
     pub scope: PurgeScope,
 }
 
+impl PurgeRequest {
+    /// A purge of all versions of a file or folder.
+    pub fn new(name: String) -> Self {
+        Self { name, version: None, scope: PurgeScope::default() }
+    }
+}
+
 /// Which versions a purge destroys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum PurgeScope {
     /// Current and earlier versions.
     #[default]

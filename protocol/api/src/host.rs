@@ -14,6 +14,7 @@ pub const MIN_OPEN_FILES: u64 = 8_192;
 /// What a node reports about its machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HostStatus {
     /// Its wall clock when it answered, RFC 3339.
     #[n(0)]
@@ -56,6 +57,7 @@ pub struct HostStatus {
 /// Why a node makes no thumbnails of some kinds of files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MissingDecoder {
     /// The kinds, such as `HEIC photos`.
     #[n(0)]
@@ -70,6 +72,7 @@ pub struct MissingDecoder {
 
 /// A problem with the machines or their settings, and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HostFinding {
     /// What it is about.
     pub kind: HostFindingKind,
@@ -84,6 +87,7 @@ pub struct HostFinding {
 /// What a finding is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum HostFindingKind {
     /// A wall clock is wrong.
     Clock,
@@ -95,6 +99,7 @@ pub enum HostFindingKind {
 
 /// Bytes of files in a cluster, counted once however many replicas they have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Space {
     /// Stored now.
     pub used: u64,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 /// `PUT /v1/https`. It accepts the terms of service of the certificate authority (CA).
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct EnableHttps {
     /// The DNS name whose port 443 leads to a node.
     pub name: String,
@@ -19,8 +20,16 @@ pub struct EnableHttps {
     pub directory_ca: Option<String>,
 }
 
+impl EnableHttps {
+    /// A request for a certificate of Let's Encrypt for this DNS name.
+    pub const fn new(name: String) -> Self {
+        Self { name, email: None, directory: None, directory_ca: None }
+    }
+}
+
 /// `GET /v1/https`
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HttpsStatus {
     /// The DNS name; null while automatic https is off.
     pub name: Option<String>,
@@ -42,6 +51,7 @@ pub struct HttpsStatus {
 /// `PUT /v1/https/follow`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewFollow {
     /// The provider's update URL, which is kept secret. `{node}` stands for the id of the node that calls it.
     pub url: String,
@@ -52,8 +62,16 @@ pub struct NewFollow {
     pub every_secs: Option<u64>,
 }
 
+impl NewFollow {
+    /// Hourly updates that lead the name to one of `nodes`.
+    pub const fn new(url: String, nodes: Vec<NodeId>) -> Self {
+        Self { url, nodes, every_secs: None }
+    }
+}
+
 /// The state of dynamic DNS.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FollowStatus {
     /// The scheme, host and port of the update URL.
     pub provider: String,

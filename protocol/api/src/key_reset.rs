@@ -10,7 +10,7 @@ use crate::{AlertInfo, BackupInfo, LoginCertificate, Remedy, UserInfo};
 
 /// `GET /v1/key-reset`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct KeyResetPreview {
     /// The number of resets so far. It jumps when the master secret starts anew.
     pub generation: u64,
@@ -33,7 +33,7 @@ pub struct KeyResetPreview {
 
 /// What a reset keeps, and a thief may have added.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct KeyResetReview {
     /// All members.
     pub members: Vec<NodeId>,
@@ -53,7 +53,7 @@ pub struct KeyResetReview {
 
 /// An invitation by which a machine obtained the cluster key and the API token.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct UsedInvitation {
     /// The name that the machine was given.
     pub node: NodeId,
@@ -61,17 +61,10 @@ pub struct UsedInvitation {
     pub used_at: UnixMillis,
 }
 
-impl UsedInvitation {
-    /// The invitation that `node` used at that time.
-    pub const fn new(node: NodeId, used_at: UnixMillis) -> Self {
-        Self { node, used_at }
-    }
-}
-
 /// `POST /v1/key-reset`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct KeyResetRequest {
     /// The preview's `generation`. A request that arrives twice therefore resets once.
     pub generation: u64,
@@ -86,7 +79,7 @@ impl KeyResetRequest {
 
 /// The answer to `POST /v1/key-reset`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct KeyResetOutcome {
     /// The caller's new key as `ID.SECRET`; null for the API token, which stays valid.
     pub token: Option<String>,
@@ -99,11 +92,4 @@ pub struct KeyResetOutcome {
     /// What is left to do. The summary lists each until it is done.
     #[serde(default)]
     pub remedies: Vec<Remedy>,
-}
-
-impl KeyResetOutcome {
-    /// An outcome without a key, warnings or remedies.
-    pub const fn new(certificate: LoginCertificate, review: KeyResetReview) -> Self {
-        Self { token: None, certificate, review, warnings: Vec::new(), remedies: Vec::new() }
-    }
 }

@@ -33,16 +33,19 @@
 //! | [`wire`] | `/kepler/operations/1`, by which one node asks the others on behalf of an operator |
 //!
 //! This crate is internal to KeplerFS: any release may change it. Clients reach it as `kepler_protocol::api`.
+//! Its types are `non_exhaustive` for them. KeplerFS's own programs turn that off with the feature `exhaustive`.
 
 #![warn(missing_docs)]
+#![cfg_attr(not(feature = "exhaustive"), warn(clippy::exhaustive_enums, clippy::exhaustive_structs))]
 
+#[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "internal")]
 pub mod endpoint;
 pub mod fitness_header;
 pub mod recent;
+#[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "internal")]
 pub mod wire;
 
 mod access;
-mod added_fields;
 mod address;
 mod archive;
 mod backup;
@@ -83,7 +86,6 @@ mod users;
 mod writing;
 
 pub use access::*;
-pub use added_fields::CodedLine;
 pub use address::*;
 pub use archive::*;
 pub use backup::*;
@@ -135,6 +137,7 @@ pub use writing::*;
 
 /// The answer to a successful PUT, copy or move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Receipt {
     /// The name written.
     pub name: Name,
@@ -156,6 +159,7 @@ pub struct Receipt {
 
 /// The nodes that hold a write durably, and what is still owed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Replicas {
     /// The copies wanted. Shards count as the copies that survive as many lost disks.
     pub wanted: usize,
@@ -172,6 +176,7 @@ pub struct Replicas {
 
 /// Chunks waiting for one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Queued {
     /// The node that is owed the chunks.
     pub node: NodeId,
@@ -181,6 +186,7 @@ pub struct Queued {
 
 /// The answer to a form upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Uploaded {
     /// A receipt for each part, in the order of the form.
     pub files: Vec<Receipt>,
@@ -188,6 +194,7 @@ pub struct Uploaded {
 
 /// One page of `GET /v1/files`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Listing {
     /// Files, by name.
     pub files: Vec<FileEntry>,
@@ -204,6 +211,7 @@ pub struct Listing {
 
 /// A file in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FileEntry {
     /// The name.
     pub name: Name,
@@ -227,6 +235,7 @@ pub struct FileEntry {
 
 /// `GET /v1/stat/{name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Stat {
     /// The name.
     pub name: Name,
@@ -240,6 +249,7 @@ pub struct Stat {
 
 /// A surviving version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct VersionInfo {
     /// Version token.
     pub version: String,
@@ -265,6 +275,7 @@ pub struct VersionInfo {
 
 /// A chunk of a file and where it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ChunkInfo {
     /// The chunk's CID.
     pub cid: ChunkId,
@@ -284,6 +295,7 @@ pub struct ChunkInfo {
 
 /// `POST /v1/copy` and `POST /v1/move`: what is read is named by either `from` or `cid`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct CopyRequest {
     /// The name to read.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -297,6 +309,9 @@ pub struct CopyRequest {
     /// With `cid`: the MIME type of the copy.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content_type: Option<String>,
+    /// With `cid`: the attributes of the copy.
+    #[serde(skip_serializing_if = "Attributes::is_empty", default)]
+    pub attributes: Attributes,
     /// The name to write.
     pub to: Name,
     /// The durability level of the write.
@@ -304,8 +319,24 @@ pub struct CopyRequest {
     pub durability: Durability,
 }
 
+impl CopyRequest {
+    /// A copy or move to the name `to`. It still needs `from` or `cid`.
+    pub fn new(to: Name) -> Self {
+        Self {
+            from: None,
+            version: None,
+            cid: None,
+            content_type: None,
+            attributes: Attributes::default(),
+            to,
+            durability: Durability::default(),
+        }
+    }
+}
+
 /// `GET /v1/earlier/{name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Earlier {
     /// The name.
     pub name: Name,
@@ -315,6 +346,7 @@ pub struct Earlier {
 
 /// A replaced or deleted version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct EarlierVersion {
     /// Version token.
     pub version: String,
@@ -337,6 +369,7 @@ pub struct EarlierVersion {
 
 /// `GET /v1/locate/{name}`: where the chunks of a file belong and why, and who has them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Located {
     /// The name.
     pub name: Name,
@@ -353,6 +386,7 @@ pub struct Located {
 
 /// Where a chunk belongs and why, and who has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LocatedChunk {
     /// The chunk's CID.
     pub cid: ChunkId,
@@ -378,6 +412,7 @@ pub struct LocatedChunk {
 
 /// A node met on the way round the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct WalkStep {
     /// Its first token after the key: 16 hex digits.
     pub token: String,
@@ -394,6 +429,7 @@ pub struct WalkStep {
 
 /// A node that holds a chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Holder {
     /// The node.
     pub node: NodeId,
@@ -406,6 +442,7 @@ pub struct Holder {
 #[serde(deny_unknown_fields)]
 // Clients that are generated from the OpenAPI document know it by this name.
 #[schemars(rename = "RawLink")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewLink {
     /// The file's name.
     pub name: String,
@@ -417,8 +454,16 @@ pub struct NewLink {
     pub download: bool,
 }
 
+impl NewLink {
+    /// A link to the head of a file.
+    pub const fn new(name: String) -> Self {
+        Self { name, version: None, download: false }
+    }
+}
+
 /// An address that opens one file without a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Link {
     /// Path and query that `GET` and `HEAD` take without a token.
     pub url: String,
@@ -428,7 +473,7 @@ pub struct Link {
 
 /// An error body: `application/problem+json` (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(transform = added_fields::cause)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Problem {
     /// A stable name of the kind of error, such as `no-quorum`.
     #[serde(rename = "type")]
@@ -451,4 +496,25 @@ pub struct Problem {
     /// The quota that is used up, where that is why and whoever asks may read the folder.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub quota: Option<Quota>,
+    /// What is wrong with a JSON body, without the example and the position.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "String")]
+    pub cause: Option<String>,
+}
+
+impl Problem {
+    /// A problem without the optional fields.
+    pub const fn new(kind: String, title: String, status: u16, detail: String) -> Self {
+        Self {
+            kind,
+            reason: None,
+            title,
+            status,
+            detail,
+            answered: None,
+            needed: None,
+            quota: None,
+            cause: None,
+        }
+    }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The link from the answering node to a member. A figure is absent until it has been measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LinkInfo {
     /// The smoothed round trip in milliseconds, including time in queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]

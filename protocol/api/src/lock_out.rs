@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The steps of a lock-out, in their order. Each can be repeated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum LockOutStep {
     /// Changes nothing.
     #[default]
@@ -29,7 +29,7 @@ pub enum LockOutStep {
 /// `POST /v1/cluster/lock-out`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LockOutRequest {
     /// The machines to lock out.
     pub stolen: BTreeSet<NodeId>,
@@ -52,7 +52,7 @@ pub struct LockOutRequest {
 
 /// The answer to `POST /v1/cluster/lock-out`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LockOutProgress {
     /// The members that get the new secrets.
     pub staying: Vec<NodeId>,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// `POST /v1/login-certificate`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LoginCertificate {
     /// An Ed25519 raw public key (RFC 7250), in hexadecimal. A node serves it to a TLS client that offers the ALPN names
     /// `http/1.1` and `kepler-login/` followed by its last eight digits.
@@ -16,11 +16,6 @@ pub struct LoginCertificate {
 impl LoginCertificate {
     /// How every [`LoginCertificate::protocol`] begins.
     pub const PROTOCOL_PREFIX: &str = "kepler-login/";
-
-    /// The certificate with this hexadecimal public key.
-    pub const fn new(public_key: String) -> Self {
-        Self { public_key }
-    }
 
     /// The ALPN name with which a client asks for it.
     pub fn protocol(&self) -> Vec<u8> {
@@ -32,7 +27,7 @@ impl LoginCertificate {
 
 /// `GET /v1/login`
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LoginInfo {
     /// `HOST:PORT` of the members' HTTP ports, those of running members first.
     pub addresses: Vec<String>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/mass-deletions`
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MassDeletions {
     /// The newest first.
     pub deletions: Vec<MassDeletion>,
@@ -15,7 +15,7 @@ pub struct MassDeletions {
 
 /// The files that one key has deleted or overwritten in bulk within a day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MassDeletion {
     /// The key's id, `root` or `anyone`.
     pub key: CallerId,
@@ -27,21 +27,9 @@ pub struct MassDeletion {
     pub folders: Vec<AffectedFolder>,
 }
 
-impl MassDeletion {
-    /// A deletion in these folders.
-    pub const fn new(
-        key: CallerId,
-        author: String,
-        began_at: UnixMillis,
-        folders: Vec<AffectedFolder>,
-    ) -> Self {
-        Self { key, author, began_at, folders }
-    }
-}
-
 /// The part of a mass deletion in one top-level folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct AffectedFolder {
     /// The innermost folder that had all of these files; `/` for the whole store.
     pub folder: String,

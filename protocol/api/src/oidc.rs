@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/oidc/offer`
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct OidcOffer {
     /// The provider's host name, if there is a provider.
     pub provider: Option<String>,
@@ -17,7 +17,7 @@ pub struct OidcOffer {
 
 /// `GET /v1/oidc`
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct OidcStatus {
     /// The provider's issuer, if there is a provider.
     pub issuer: Option<String>,
@@ -31,7 +31,7 @@ pub struct OidcStatus {
 
 /// An account at the provider that signs a user in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct OidcConnection {
     /// The user who made it.
     pub user: UserName,
@@ -41,17 +41,10 @@ pub struct OidcConnection {
     pub connected_at: UnixMillis,
 }
 
-impl OidcConnection {
-    /// Describes the connection of `user`.
-    pub const fn new(user: UserName, subject: String, connected_at: UnixMillis) -> Self {
-        Self { user, subject, connected_at }
-    }
-}
-
 /// `PUT /v1/oidc`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewOidcProvider {
     /// The provider's issuer. It must use https, unless it is on loopback.
     pub issuer: String,
@@ -71,7 +64,7 @@ impl NewOidcProvider {
 /// `POST /v1/oidc/connect`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewOidcConnection {
     /// The password of the caller's user.
     pub password: String,
@@ -88,7 +81,7 @@ impl NewOidcConnection {
 
 /// The start of a visit to the provider.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct OidcDeparture {
     /// Where the browser goes. The provider sends it back to the redirect address, with `code` and `state`.
     pub authorization_url: String,
@@ -96,17 +89,10 @@ pub struct OidcDeparture {
     pub ticket: String,
 }
 
-impl OidcDeparture {
-    /// An address at the provider, and the ticket for the way back.
-    pub const fn new(authorization_url: String, ticket: String) -> Self {
-        Self { authorization_url, ticket }
-    }
-}
-
 /// `POST /v1/oidc/session` and `PUT /v1/oidc/connection`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct OidcReturn {
     /// From the start of the visit.
     pub ticket: String,

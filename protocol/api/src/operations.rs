@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 /// Background traffic of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Bandwidth {
     /// The cap on all background bytes that this node sends.
     #[n(0)]
@@ -24,6 +25,7 @@ pub struct Bandwidth {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Action {
     /// Start now, or speed up.
     #[n(0)]
@@ -39,6 +41,7 @@ pub enum Action {
 /// `POST /v1/scrub`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ScrubRequest {
     /// What to do.
     pub action: Action,
@@ -47,9 +50,17 @@ pub struct ScrubRequest {
     pub all: bool,
 }
 
+impl ScrubRequest {
+    /// A command for the answering node alone.
+    pub const fn new(action: Action) -> Self {
+        Self { action, all: false }
+    }
+}
+
 /// `POST /v1/repair`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RepairRequest {
     /// What to do.
     pub action: Action,
@@ -61,11 +72,19 @@ pub struct RepairRequest {
     pub all: bool,
 }
 
+impl RepairRequest {
+    /// A command for the answering node alone.
+    pub const fn new(action: Action) -> Self {
+        Self { action, bandwidth_mbps: None, all: false }
+    }
+}
+
 /// The caps that may be asked for, in MB/s.
 pub const BANDWIDTH_MBPS: std::ops::RangeInclusive<f64> = 0.1..=1_000_000.0;
 
 /// The response to an operator's command that continues in the background.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Accepted {
     /// The nodes that were asked.
     pub nodes: Vec<Answered>,
@@ -73,6 +92,7 @@ pub struct Accepted {
 
 /// A node's answer to an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Answered {
     /// The node.
     pub node: NodeId,
@@ -86,8 +106,10 @@ pub struct Answered {
 /// One line of `GET /v1/verify`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum VerifyLine {
     /// What each node hashed so far; every second or so.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {
         /// Distinct chunks compared.
         chunks: u64,
@@ -97,6 +119,7 @@ pub enum VerifyLine {
         bytes: u64,
     },
     /// A corrupt or missing copy.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     BadCopy {
         /// The chunk.
         cid: ChunkId,
@@ -109,6 +132,7 @@ pub enum VerifyLine {
         shard: Option<usize>,
     },
     /// A chunk with fewer intact copies than there should be (`all=1`).
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     UnderReplicated {
         /// The chunk.
         cid: ChunkId,
@@ -123,11 +147,13 @@ pub enum VerifyLine {
         scheme: Option<Redundancy>,
     },
     /// A chunk that is known and of which no intact copy was found (`all=1`).
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Missing {
         /// The chunk.
         cid: ChunkId,
     },
     /// A file that cannot be read whole (`all=1`).
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Damaged {
         /// The file.
         name: Name,
@@ -137,6 +163,7 @@ pub enum VerifyLine {
         cid: ChunkId,
     },
     /// A node that could not be asked, or stopped answering: its copies do not count.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Silent {
         /// The node.
         node: NodeId,
@@ -144,6 +171,7 @@ pub enum VerifyLine {
         problem: String,
     },
     /// The verification cannot go on. This is the last line, and there is no total.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Failed {
         /// The cause.
         problem: String,
@@ -154,6 +182,7 @@ pub enum VerifyLine {
 
 /// The last line of `GET /v1/verify`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct VerifyTotal {
     /// Whether nothing is wrong.
     pub ok: bool,

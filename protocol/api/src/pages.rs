@@ -16,6 +16,7 @@ pub const MAX_PAGE_BYTES: usize = 1 << 20;
 /// One file in the index of a page, which is a JSON array on the first line of the body.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PagedFile {
     /// The name to write.
     pub name: Name,
@@ -35,8 +36,23 @@ pub struct PagedFile {
     pub if_absent: bool,
 }
 
+impl PagedFile {
+    /// A file of `size` bytes, written without a condition.
+    pub fn new(name: Name, size: usize) -> Self {
+        Self {
+            name,
+            size,
+            content_type: None,
+            attributes: Attributes::default(),
+            if_match: None,
+            if_absent: false,
+        }
+    }
+}
+
 /// The response to `POST /v1/pages`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PageOutcomes {
     /// The outcome of each file, in the order of the index.
     pub files: Vec<FileOutcome>,
@@ -45,9 +61,23 @@ pub struct PageOutcomes {
 /// What a PUT of one file of a page would have answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum FileOutcome {
     /// The file is stored at the requested durability.
     Stored(Box<Receipt>),
     /// The write was refused, or its outcome is unknown.
     Failed(Box<Problem>),
+}
+
+impl FileOutcome {
+    /// The receipt of a stored file.
+    ///
+    /// # Errors
+    /// The file's write was refused, or its outcome is unknown.
+    pub fn into_result(self) -> Result<Receipt, Box<Problem>> {
+        match self {
+            Self::Stored(receipt) => Ok(*receipt),
+            Self::Failed(problem) => Err(problem),
+        }
+    }
 }

@@ -108,6 +108,7 @@ impl HealthProblem {
 
 /// What identifies a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ProblemId {
     /// Its kind.
     pub kind: ProblemKind,

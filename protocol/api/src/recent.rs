@@ -28,6 +28,7 @@ const MOST_LISTED: usize = 64;
 
 /// What a node reads off its counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Counts {
     /// Bytes of files that came from clients since it started.
     pub received: u64,
@@ -43,6 +44,7 @@ pub struct Counts {
 
 /// An event and when it happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Happened {
     /// By the node's wall clock.
     pub at: UnixMillis,

@@ -8,7 +8,7 @@ use crate::FileEntry;
 
 /// One page of `GET /v1/recent-files`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RecentFiles {
     /// The files, the last saved first.
     pub files: Vec<RecentFile>,
@@ -17,16 +17,9 @@ pub struct RecentFiles {
     pub next: Option<String>,
 }
 
-impl RecentFiles {
-    /// A page of these files.
-    pub const fn new(files: Vec<RecentFile>, next: Option<String>) -> Self {
-        Self { files, next }
-    }
-}
-
 /// A file with its last save, which is the last write other than a move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RecentFile {
     /// The file under its present name.
     pub file: FileEntry,
@@ -40,11 +33,4 @@ pub struct RecentFile {
     /// The name of the user or key that added it, if history still shows that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub added_by: Option<String>,
-}
-
-impl RecentFile {
-    /// A file whose authors are unknown.
-    pub const fn new(file: FileEntry, saved_at: UnixMillis, is_new: bool) -> Self {
-        Self { file, saved_at, saved_by: None, is_new, added_by: None }
-    }
 }

@@ -12,6 +12,7 @@ pub const MAX_HOLDS: usize = 64;
 /// The copies and shards on a node that no file names, and that are kept until an operator releases them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Unclaimed {
     /// How many there are.
     #[n(0)]
@@ -30,6 +31,7 @@ pub struct Unclaimed {
 
 /// `GET /v1/cluster/release`: what a release would give up. `POST`: what it has given up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Release {
     /// The copies and shards on all members that no file names.
     pub chunks: u64,
@@ -47,6 +49,7 @@ pub struct Release {
 /// Where a node stands in the roster, by its own account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Standing {
     /// The number of the roster that it holds; 0 without one.
     #[n(0)]

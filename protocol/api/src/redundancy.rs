@@ -9,13 +9,22 @@ use serde::{Deserialize, Serialize};
 /// `PUT /v1/cluster/redundancy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewRedundancy {
     /// `copies`, `2+1`, `4+2` or `8+3`.
     pub redundancy: Redundancy,
 }
 
+impl NewRedundancy {
+    /// A change to this redundancy.
+    pub const fn new(redundancy: Redundancy) -> Self {
+        Self { redundancy }
+    }
+}
+
 /// `GET /v1/cluster/redundancy`, and the answer to a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RedundancyStatus {
     /// `copies`, `2+1`, `4+2` or `8+3`.
     pub redundancy: Redundancy,
@@ -37,7 +46,7 @@ pub struct RedundancyStatus {
     /// Bytes that are still to be copied to their owners.
     #[serde(default)]
     pub lacking_bytes: u64,
-    /// What the present setting achieves. An earlier release does not report it.
+    /// What the present setting achieves.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub outlook: Option<Outlook>,
     /// A better setting for these machines, if there is one.
@@ -50,6 +59,7 @@ pub struct RedundancyStatus {
 
 /// What a set of machines achieves with a setting, once all data is in place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Outlook {
     /// The setting as `kepler cluster redundancy` takes it, such as `2` or `4+2`.
     pub setting: String,
@@ -65,6 +75,7 @@ pub struct Outlook {
 
 /// A better setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Advice {
     /// What it improves on.
     pub reason: String,
@@ -78,6 +89,7 @@ pub struct Advice {
 
 /// What one more machine would bring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct JoinForecast {
     /// The bytes that it is taken to offer.
     pub capacity: u64,
@@ -94,6 +106,7 @@ pub struct JoinForecast {
 
 /// What a change of the redundancy would do. The sizes are estimates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RedundancyPlan {
     /// The new redundancy.
     pub redundancy: Redundancy,
@@ -110,13 +123,14 @@ pub struct RedundancyPlan {
     /// Why the change would be refused.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub refusal: Option<String>,
-    /// What it achieves. It is absent if nothing would change, and an earlier release does not report it.
+    /// What it achieves. It is absent if nothing would change.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub outlook: Option<Outlook>,
 }
 
 /// The pieces of a chunk that is coded, or is to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ChunkCoding {
     /// How it is to be stored.
     pub redundancy: Redundancy,
@@ -130,6 +144,7 @@ pub struct ChunkCoding {
 
 /// A shard and its holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct HeldShard {
     /// `2+1`, `4+2` or `8+3`.
     pub scheme: Redundancy,
@@ -144,6 +159,7 @@ pub struct HeldShard {
 /// What one node contributes to the cluster's margin. Each list names at most [`MAX_LISTED`](crate::MAX_LISTED) members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MarginReport {
     /// The redundancy that its counts refer to.
     #[n(0)]

@@ -13,7 +13,7 @@ pub const CODE_REQUIRED: &str = "code-required";
 /// `POST /v1/sessions/second-factor`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SecondFactorSession {
     /// The sign-in that was answered with `code-required`.
     pub session: NewSession,
@@ -30,7 +30,7 @@ impl SecondFactorSession {
 
 /// What an authenticator app computes its codes from.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SecondFactorSeed {
     /// 160 bits in Base32.
     pub secret: String,
@@ -38,17 +38,10 @@ pub struct SecondFactorSeed {
     pub uri: String,
 }
 
-impl SecondFactorSeed {
-    /// A seed in both of its forms.
-    pub const fn new(secret: String, uri: String) -> Self {
-        Self { secret, uri }
-    }
-}
-
 /// `POST /v1/second-factor/enable`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewSecondFactor {
     /// The password of the caller's user.
     pub password: String,
@@ -67,23 +60,16 @@ impl NewSecondFactor {
 
 /// The codes that take the place of a lost authenticator app.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RecoveryCodes {
     /// Each works once. They cannot be shown again.
     pub codes: Vec<String>,
 }
 
-impl RecoveryCodes {
-    /// The codes of a new second factor.
-    pub const fn new(codes: Vec<String>) -> Self {
-        Self { codes }
-    }
-}
-
 /// `POST /v1/second-factor/disable`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SecondFactorProof {
     /// The password of the caller's user.
     pub password: String,
@@ -100,7 +86,7 @@ impl SecondFactorProof {
 
 /// A second factor, without its secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SecondFactorInfo {
     /// The user who has it.
     pub user: UserName,
@@ -110,27 +96,13 @@ pub struct SecondFactorInfo {
     pub recovery_codes_left: usize,
 }
 
-impl SecondFactorInfo {
-    /// Describes the second factor of `user`.
-    pub const fn new(user: UserName, created_at: UnixMillis, recovery_codes_left: usize) -> Self {
-        Self { user, created_at, recovery_codes_left }
-    }
-}
-
 /// `GET /v1/second-factors`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SecondFactors {
     /// By user. A user without a second factor is absent.
     pub factors: Vec<SecondFactorInfo>,
     /// Whether a reset of the keys removed the caller's own second factor, and they have not set up another since.
     #[serde(default)]
     pub removed_by_reset: bool,
-}
-
-impl SecondFactors {
-    /// The second factors that a caller may see.
-    pub const fn new(factors: Vec<SecondFactorInfo>) -> Self {
-        Self { factors, removed_by_reset: false }
-    }
 }

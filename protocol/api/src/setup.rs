@@ -6,34 +6,20 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/setup`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SetupState {
     /// Whether the answering node knows of a user. Without one, no password signs in.
     pub has_users: bool,
 }
 
-impl SetupState {
-    /// The state of a cluster with or without users.
-    pub const fn new(has_users: bool) -> Self {
-        Self { has_users }
-    }
-}
-
 /// A one-time code that signs the owner of a new cluster in.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SetupCode {
     /// For `POST /v1/signins/redeem` on the same node.
     pub code: String,
     /// When the code expires, RFC 3339.
     pub expires: UnixMillis,
-}
-
-impl SetupCode {
-    /// A code that is valid until `expires`.
-    pub const fn new(code: String, expires: UnixMillis) -> Self {
-        Self { code, expires }
-    }
 }
 
 /// The link that signs a browser in with `code` and opens the first run. `origin` has no trailing slash.

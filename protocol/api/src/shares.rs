@@ -14,6 +14,7 @@ pub const MAX_SHARED: usize = 500;
 /// `POST /v1/shares`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewShare {
     /// The folder that the selection is in; empty or `/` for the whole store.
     pub folder: String,
@@ -31,8 +32,9 @@ pub struct NewShare {
 }
 
 /// `PATCH /v1/shares/{id}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ShareChange {
     /// When the link expires, in seconds from now; by default never.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -41,7 +43,7 @@ pub struct ShareChange {
 
 /// One page of `GET /v1/ended-links`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct EndedLinks {
     /// The links, by id.
     pub links: Vec<EndedLink>,
@@ -52,7 +54,7 @@ pub struct EndedLinks {
 
 /// A share link that has ended with its file or folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct EndedLink {
     /// The link as it was listed while it worked.
     pub link: KeyInfo,
@@ -60,16 +62,9 @@ pub struct EndedLink {
     pub targets: Vec<LinkTarget>,
 }
 
-impl EndedLink {
-    /// A link with its targets.
-    pub const fn new(link: KeyInfo, targets: Vec<LinkTarget>) -> Self {
-        Self { link, targets }
-    }
-}
-
 /// A file or folder of an ended link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct LinkTarget {
     /// The name under which it was shared.
     pub name: Name,
@@ -95,7 +90,7 @@ impl LinkTarget {
 /// What happened to a file or folder of an ended link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum TargetFate {
     /// It was moved or renamed.
     Moved,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 /// What a folder is to a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum FolderRole {
     /// They have no access.
     None,
@@ -23,6 +24,7 @@ pub enum FolderRole {
 
 /// One reason why a user has access to a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderMember {
     /// The user.
     pub user: UserName,
@@ -34,6 +36,7 @@ pub struct FolderMember {
 
 /// `GET /v1/sharing/{name}`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderAccess {
     /// The folder.
     pub folder: Name,
@@ -47,6 +50,7 @@ pub struct FolderAccess {
 
 /// `GET /v1/sharing`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SharedFolders {
     /// The homes and shared folders that the caller may read, by name.
     pub folders: Vec<FolderAccess>,
@@ -57,9 +61,17 @@ pub struct SharedFolders {
 /// `PATCH /v1/sharing/{name}`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RoleChange {
     /// The user.
     pub user: UserName,
     /// Their new role. Only an admin gives or takes `owner` and `home`.
     pub role: FolderRole,
+}
+
+impl RoleChange {
+    /// A request to give `user` this role.
+    pub const fn new(user: UserName, role: FolderRole) -> Self {
+        Self { user, role }
+    }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/sizes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderSizes {
     /// The sums, in the order of the names that they cover. Each file counts in one of them.
     pub folders: Vec<FolderSize>,
@@ -15,6 +16,7 @@ pub struct FolderSizes {
 
 /// The sum of some consecutive names in a folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderSize {
     /// The folder, with its slash; empty for the whole store.
     pub folder: String,

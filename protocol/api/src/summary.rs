@@ -9,7 +9,7 @@ use crate::{Health, SettingsSource, Space};
 
 /// `GET /v1/summary`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SummaryReport {
     /// The answers.
     pub summary: Summary,
@@ -17,16 +17,9 @@ pub struct SummaryReport {
     pub health: Health,
 }
 
-impl SummaryReport {
-    /// A summary with the health from which it follows.
-    pub const fn new(summary: Summary, health: Health) -> Self {
-        Self { summary, health }
-    }
-}
-
 /// The state of a cluster in plain sentences. Their words may change, so a program reads the states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Summary {
     /// The worst tone of the answers and the other problems.
     pub tone: SummaryTone,
@@ -49,7 +42,7 @@ pub struct Summary {
 /// How urgent a statement is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum SummaryTone {
     /// All is well.
     Good,
@@ -64,7 +57,7 @@ pub enum SummaryTone {
 
 /// The answer to "Are my files safe?".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FilesAnswer {
     /// The answer for a program.
     pub state: FilesState,
@@ -84,7 +77,7 @@ impl FilesAnswer {
 /// What the running machines hold of the files. Backups do not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum FilesState {
     /// Every file survives the loss of one more machine.
     Safe,
@@ -100,7 +93,7 @@ pub enum FilesState {
 
 /// The answer to "Can we work?".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SavingAnswer {
     /// The answer for a program.
     pub state: SavingState,
@@ -110,17 +103,10 @@ pub struct SavingAnswer {
     pub text: String,
 }
 
-impl SavingAnswer {
-    /// An answer of these parts.
-    pub const fn new(state: SavingState, tone: SummaryTone, text: String) -> Self {
-        Self { state, tone, text }
-    }
-}
-
 /// Whether the answering node takes writes of the default durability.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum SavingState {
     /// Files of any name can be saved, as far as the room goes.
     Works,
@@ -134,7 +120,7 @@ pub enum SavingState {
 
 /// The answer to "How much room is left?".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct RoomAnswer {
     /// How urgent it is.
     pub tone: SummaryTone,
@@ -157,7 +143,7 @@ impl RoomAnswer {
 
 /// Whether a machine is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct MachinePresence {
     /// Its node.
     pub id: NodeId,
@@ -180,7 +166,7 @@ impl MachinePresence {
 /// What a machine is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum MachineState {
     /// It answers, and takes part.
     Running,
@@ -194,14 +180,14 @@ pub enum MachineState {
     SwitchedOff,
     /// It runs, but its disk does not answer, or it cannot reach the others.
     Unfit,
-    /// It has crashed, lost power or lost its network. A stopped node of release 0.3.0 looks the same.
+    /// It has crashed, lost power or lost its network.
     #[serde(other)]
     Unreachable,
 }
 
 /// Something that the owner should do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Remedy {
     /// The kind, such as `add-backup`, `start-machine` or `resume-repair`. Later releases may add kinds.
     pub action: String,

@@ -22,6 +22,7 @@ const MAX_REASON_BYTES: usize = 500;
 
 /// The answer of `GET /v1/fate/{name}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct VersionFate {
     /// What became of the version.
     pub fate: Fate,
@@ -30,6 +31,7 @@ pub struct VersionFate {
 /// What became of a version of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Fate {
     /// It is the head, or a conflict.
     Current,
@@ -41,6 +43,7 @@ pub enum Fate {
 
 /// Versions of files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FileVersions {
     /// At most 500.
     pub versions: Vec<FileVersion>,
@@ -48,6 +51,7 @@ pub struct FileVersions {
 
 /// One version of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FileVersion {
     /// The file's name.
     pub name: Name,
@@ -55,8 +59,16 @@ pub struct FileVersion {
     pub version: String,
 }
 
+impl FileVersion {
+    /// This version of the file `name`.
+    pub const fn new(name: Name, version: String) -> Self {
+        Self { name, version }
+    }
+}
+
 /// The answer of `GET /v1/syncs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Syncs {
     /// The stuck ones first, then by user, device and folder.
     pub syncs: Vec<SyncInfo>,
@@ -64,6 +76,7 @@ pub struct Syncs {
 
 /// The two-way sync of one folder on one device, as it last reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SyncInfo {
     /// Identifies it, also as the subject of a `sync-stuck` problem.
     pub id: String,
@@ -89,6 +102,7 @@ pub struct SyncInfo {
 
 /// What a sync is doing.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum SyncState {
     /// It has changes to transfer.
     Working,
@@ -115,6 +129,7 @@ pub struct SyncReport {
     "invalid Kepler-Sync header: expected id, device, folder and state, encoded like a query string, with an id of 1 to 64 \
      letters and digits"
 )]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct InvalidSyncReport;
 
 impl SyncReport {

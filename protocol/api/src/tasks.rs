@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// `GET /v1/tasks`
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Tasks {
     /// Each member, by id.
     pub nodes: Vec<NodeTasks>,
@@ -15,10 +16,11 @@ pub struct Tasks {
 
 /// The background tasks of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NodeTasks {
     /// The member.
     pub node: NodeId,
-    /// Whether it answered. A member of an earlier release answers with no tasks.
+    /// Whether it answered.
     pub answered: bool,
     /// Its tasks, by name.
     pub tasks: Vec<TaskStatus>,
@@ -27,6 +29,7 @@ pub struct NodeTasks {
 /// A background task, since its node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct TaskStatus {
     /// Its name, such as `history`.
     #[n(0)]
@@ -58,6 +61,7 @@ pub struct TaskStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "kebab-case")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum TaskState {
     /// Its last attempt succeeded, or it has made none yet.
     #[default]

@@ -14,6 +14,7 @@ pub const MAX_AUTHORS: usize = 100;
 /// `POST /v1/users`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewUser {
     /// The name that they sign in with.
     pub name: UserName,
@@ -28,9 +29,17 @@ pub struct NewUser {
     pub quota_bytes: Option<u64>,
 }
 
+impl NewUser {
+    /// A user with the default home, and no other permissions.
+    pub const fn new(name: UserName) -> Self {
+        Self { name, home: None, grants: Vec::new(), shares_home: None, quota_bytes: None }
+    }
+}
+
 /// `PATCH /v1/users/{name}`. What is absent stays.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct UserChange {
     /// Replaces their permissions outside their home.
     pub grants: Option<Vec<Grant>>,
@@ -40,6 +49,7 @@ pub struct UserChange {
 
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct UserInfo {
     /// The name that they sign in with.
     pub name: UserName,
@@ -78,6 +88,7 @@ impl From<User> for UserInfo {
 
 /// `GET /v1/users`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Users {
     /// By name.
     pub users: Vec<UserInfo>,
@@ -86,13 +97,22 @@ pub struct Users {
 /// `POST /v1/welcomes`
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewWelcome {
     /// The user who is to choose a password.
     pub user: UserName,
 }
 
+impl NewWelcome {
+    /// A request for a welcome code for `user`.
+    pub const fn new(user: UserName) -> Self {
+        Self { user }
+    }
+}
+
 /// A one-time code with which a user chooses a password.
 #[derive(Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Welcome {
     /// The user.
     pub user: UserInfo,
@@ -105,6 +125,7 @@ pub struct Welcome {
 /// `POST /v1/sessions`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewSession {
     /// The user's name.
     pub user: String,
@@ -117,9 +138,17 @@ pub struct NewSession {
     pub code: Option<String>,
 }
 
+impl NewSession {
+    /// A sign-in with a password.
+    pub const fn new(user: String, password: String) -> Self {
+        Self { user, password, device: String::new(), code: None }
+    }
+}
+
 /// `POST /v1/password`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct PasswordChange {
     /// The present password.
     pub current: String,
@@ -130,9 +159,17 @@ pub struct PasswordChange {
     pub sign_out_others: bool,
 }
 
+impl PasswordChange {
+    /// A change that leaves the other devices signed in.
+    pub const fn new(current: String, new: String) -> Self {
+        Self { current, new, sign_out_others: false }
+    }
+}
+
 /// `POST /v1/signouts`
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct SignOutRequest {
     /// The user; by default the caller's.
     pub user: Option<UserName>,
@@ -146,6 +183,7 @@ pub struct SignOutRequest {
 
 /// `GET /v1/authors`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Authors {
     /// The name of each key's user, or else its own. Unknown and unnamed keys are absent.
     pub names: BTreeMap<KeyId, String>,

@@ -3,19 +3,23 @@
 //! Whoever holds the cluster key may ask it. A question that a node does not know is answered by an
 //! error of the stream. An answer is bounded by what a call may carry; lists have caps of their own.
 
-use std::collections::BTreeMap;
+mod condition;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_types::access::Grant;
 use kepler_types::chunk::ChunkId;
+use kepler_types::lock_out::{RotationPlan, Round};
 use kepler_types::name::Name;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Context, Dot, Version};
 use kepler_types::wire::{Load, Message};
-use minicbor::bytes::ByteArray;
+use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
 
-use crate::{Action, NodeHealth, Sample};
+pub use self::condition::{FillStage, NodeCondition, RestoreReport};
+use crate::{Action, DiskAction, DiskStatus, NodeHealth, Sample};
 
 /// The most chunks that a question or an answer lists.
 pub const MAX_CHUNKS: usize = 1_024;
@@ -29,7 +33,7 @@ pub const MAX_REPLACED: usize = 64;
 /// The most bytes of events in an answer.
 pub const MAX_EVENT_BYTES: usize = 512 << 10;
 
-/// What is asked.
+/// What is asked. The reply is an [`Answer`], unless the question names another type.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Question {
     /// What it knows of its own chunks.
@@ -69,18 +73,55 @@ pub enum Question {
     /// To catch up and drop its cached settings of buckets.
     #[n(21)]
     RevokeBuckets,
-    /// A page of its change feed, for a client that has brought its cursor to another member. Only members that know this
-    /// question give cursors that name them.
+    /// A page of its change feed, for a client that has brought its cursor to another member.
     #[n(22)]
     Changes(#[n(0)] FeedQuery),
+    /// Its disks.
+    #[n(40)]
+    ListDisks,
+    /// To change a disk, and list all.
+    #[n(41)]
+    ChangeDisk {
+        /// What to do.
+        #[n(0)]
+        action: DiskAction,
+        /// The disk's folder or id.
+        #[n(1)]
+        disk: String,
+        /// Accept a folder that looks like an empty mount point.
+        #[n(2)]
+        force: bool,
+    },
+    /// Whether a new backup could use the folder at this absolute path.
+    #[n(42)]
+    TryBackupFolder(#[n(0)] String),
+    /// To discard the pieces of refused writes, or of the parts of an aborted upload. The reply is the number of freed bytes.
+    #[n(60)]
+    Discard(#[n(0)] BTreeSet<Dot>),
+    /// To save this round of a lock-out, and use its secrets. The reply is a `Result<(), RoundRefusal>`.
+    #[n(75)]
+    EnterRound(#[n(0)] RotationPlan, #[n(1)] Round),
+    /// To render a thumbnail. The reply is a [`ThumbnailAnswer`].
+    #[n(100)]
+    RenderThumbnail {
+        /// The file.
+        #[n(0)]
+        name: Name,
+        /// Its version.
+        #[n(1)]
+        version: Dot,
+        /// Whether the large size is wanted.
+        #[n(2)]
+        is_large: bool,
+    },
 }
 
 /// What is answered.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Answer {
-    /// To [`Question::Health`].
+    /// To [`Question::Health`]: the part that the API shows, and the part that only members see.
     #[n(0)]
-    Health(#[n(0)] Box<NodeHealth>),
+    Health(#[n(0)] Box<NodeHealth>, #[n(1)] Option<Box<NodeCondition>>),
     /// It will be done.
     #[n(1)]
     Accepted,
@@ -114,6 +155,52 @@ pub enum Answer {
     /// To [`Question::Changes`]; `None` if the cursor is not valid.
     #[n(22)]
     Changes(#[n(0)] Option<FeedChanges>),
+    /// To [`Question::ListDisks`] and [`Question::ChangeDisk`]: the disks, the data directory first.
+    #[n(40)]
+    Disks(#[n(0)] Vec<DiskStatus>),
+    /// The member has no such disk. The text names those that it has.
+    #[n(41)]
+    NoSuchDisk(#[n(0)] String),
+    /// A question about a disk or a backup folder was refused or has failed, for this reason.
+    #[n(42)]
+    DiskFailed(#[n(0)] String),
+    /// To [`Question::TryBackupFolder`]: a backup can use the folder.
+    #[n(43)]
+    UsableFolder {
+        /// Whether a repository is in it already.
+        #[n(0)]
+        has_repository: bool,
+    },
+    /// To [`Question::TryBackupFolder`]: the folder is outside the member's `BACKUP_DIRS`.
+    #[n(44)]
+    UnlistedFolder {
+        /// The present `BACKUP_DIRS`.
+        #[n(0)]
+        listed: Vec<String>,
+        /// Whether systemd runs the node, so that only root can change its settings.
+        #[n(1)]
+        is_system_service: bool,
+    },
+}
+
+/// The reply to [`Question::RenderThumbnail`]. Its indexes overlap with those of [`Answer`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ThumbnailAnswer {
+    /// The thumbnail.
+    #[n(0)]
+    Jpeg(#[n(0)] ByteVec),
+    /// The member lacks the decoder too, or cannot read the file.
+    #[n(1)]
+    Unable,
+    /// The member is still rendering.
+    #[n(2)]
+    Busy,
+    /// No member would do better with this file.
+    #[n(3)]
+    Undecodable,
+    /// The file has too many bytes or pixels.
+    #[n(4)]
+    TooLarge,
 }
 
 impl Message for Question {
@@ -339,14 +426,13 @@ pub struct Checked {
     /// How it is.
     #[n(2)]
     pub state: CopyState,
-    /// Set where nothing refers to it, so that it waits to be collected. A node of an earlier version never says so.
+    /// Set where nothing refers to it, so that it waits to be collected.
     #[n(3)]
     pub unneeded: Option<bool>,
-    /// Set where the references were lost with a database, so that the node cannot say yet whether anything needs it. A
-    /// node of an earlier version takes it for needed.
+    /// Set where the references were lost with a database, so that the node cannot say yet whether anything needs it.
     #[n(4)]
     pub in_doubt: Option<bool>,
-    /// Of an intact shard. A node of an earlier version sends none.
+    /// Of an intact shard.
     #[n(5)]
     pub fold: Option<ShardFold>,
 }
@@ -377,6 +463,8 @@ pub enum CopyState {
 
 #[cfg(test)]
 mod tests {
+    use std::fmt::Debug;
+
     use kepler_testkit::vectors::MESSAGES;
     use kepler_testkit::{fuzz, vectors};
     use kepler_types::access::Right;
@@ -385,7 +473,7 @@ mod tests {
     use kepler_types::wire::MAX_CALL_BYTES;
 
     use super::*;
-    use crate::{Adopted, Awaited, DiskId, DiskStatus, MarginReport, RepairProgress, Standing, Unclaimed};
+    use crate::{Adopted, Awaited, DiskId, MarginReport, RepairProgress, Standing, Unclaimed};
 
     fn examples() -> (Vec<Question>, Vec<Answer>) {
         let id = ChunkId::of(Codec::Raw, b"a");
@@ -426,7 +514,7 @@ mod tests {
         let unneeded = Checked { unneeded: Some(true), ..checked };
         let in_doubt = Checked { in_doubt: Some(true), ..checked };
         let answers = vec![
-            Answer::Health(Box::new(health)),
+            Answer::Health(Box::new(health), None),
             Answer::Accepted,
             Answer::Refused("no".to_owned()),
             Answer::Verified(vec![Copied { held: true, verified_at: Some(UnixMillis(3)) }]),
@@ -436,10 +524,10 @@ mod tests {
                 samples: vec![Sample { at: UnixMillis(9), queue: 3, ..Sample::default() }],
                 events: vec![Told { at: UnixMillis(9), number: 1, event: "{}".to_owned() }],
             }),
-            Answer::Health(Box::new(repairing)),
+            Answer::Health(Box::new(repairing), None),
             Answer::Page(Page { chunks: vec![unneeded], last: true, total: 1 }),
-            Answer::Health(Box::new(comparing)),
-            Answer::Health(Box::new(full)),
+            Answer::Health(Box::new(comparing), None),
+            Answer::Health(Box::new(full), None),
             Answer::Page(Page { chunks: vec![in_doubt], last: true, total: 1 }),
             Answer::Clock(UnixMillis(9)),
             Answer::CurrentAfter(true),
@@ -490,7 +578,7 @@ mod tests {
         };
         let page = Page { chunks: vec![folded], last: true, total: 1 };
         [
-            Answer::Health(Box::new(health)),
+            Answer::Health(Box::new(health), None),
             Answer::Forms(forms),
             Answer::Forms(promised),
             Answer::Forms(uncoded),
@@ -508,23 +596,26 @@ mod tests {
             adopted: Some(Adopted { bytes: 8, complete: true, failure: text("f") }),
             ..DiskStatus::default()
         };
-        Answer::Health(Box::new(NodeHealth {
-            unreadable: Some(1),
-            unclaimed: Some(Unclaimed { chunks: 2, bytes: 3, counting: true, holds }),
-            standing: Some(Standing {
-                roster: 4,
-                is_registered: true,
-                lost: vec![b],
-                waiting_for: text("w"),
+        Answer::Health(
+            Box::new(NodeHealth {
+                unreadable: Some(1),
+                unclaimed: Some(Unclaimed { chunks: 2, bytes: 3, counting: true, holds }),
+                standing: Some(Standing {
+                    roster: 4,
+                    is_registered: true,
+                    lost: vec![b],
+                    waiting_for: text("w"),
+                }),
+                is_recount_blocked: true,
+                relays: vec![b],
+                lagging: vec![b],
+                disks: vec![disk],
+                is_at_capacity: Some(true),
+                awaited: Some(Awaited { chunks: 5, single_copy: 6, bytes: 7 }),
+                ..NodeHealth::idle("a".parse().unwrap())
             }),
-            is_recount_blocked: true,
-            relays: vec![b],
-            lagging: vec![b],
-            disks: vec![disk],
-            is_at_capacity: Some(true),
-            awaited: Some(Awaited { chunks: 5, single_copy: 6, bytes: 7 }),
-            ..NodeHealth::idle("a".parse().unwrap())
-        }))
+            None,
+        )
     }
 
     #[test]
@@ -575,10 +666,59 @@ mod tests {
         questions.push(Question::Forms);
         answers.extend(answers_about_coding());
         answers.push(health_after_faults());
+        let idle = NodeHealth::idle("a".parse().unwrap());
+        answers.push(Answer::Health(Box::new(idle), Some(Box::default())));
         let (kind, write) = (|q: &Question| format!("{q:?}"), |q: &Question| minicbor::to_vec(q).unwrap());
         vectors::hold(MESSAGES, "operations.question", &questions, kind, write, question);
         let (kind, write) = (|a: &Answer| format!("{a:?}"), |a: &Answer| minicbor::to_vec(a).unwrap());
         vectors::hold(MESSAGES, "operations.answer", &answers, kind, write, answer);
+    }
+
+    /// Holds messages that are recorded under `PLACE.KIND`.
+    fn hold<T: Debug + PartialEq + Encode<()> + for<'a> Decode<'a, ()>>(name: &str, examples: &[T]) {
+        let (place, kind) = name.rsplit_once('.').unwrap();
+        let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
+        vectors::hold(MESSAGES, place, examples, |_| kind.to_owned(), fuzz::encode, read);
+    }
+
+    #[test]
+    fn messages_about_disks_keep_their_bytes() {
+        use DiskAction::{Adopt, Drain, Forget, Replace, Resume};
+        let change = |action| Question::ChangeDisk { action, disk: "/a".to_owned(), force: true };
+        hold("disks.question.List", &[Question::ListDisks]);
+        hold("disks.question.Change", &[Drain, Resume, Replace, Forget, Adopt].map(change));
+        hold("disks.question.TryBackupFolder", &[Question::TryBackupFolder("/a".to_owned())]);
+        hold("disks.answer.Disks", &[Answer::Disks(Vec::new())]);
+        hold("disks.answer.NoSuchDisk", &[Answer::NoSuchDisk("no".to_owned())]);
+        hold("disks.answer.Failed", &[Answer::DiskFailed("no".to_owned())]);
+        hold("disks.answer.UsableFolder", &[Answer::UsableFolder { has_repository: true }]);
+        let unlisted = Answer::UnlistedFolder { listed: vec!["/a".to_owned()], is_system_service: false };
+        hold("disks.answer.UnlistedFolder", &[unlisted]);
+    }
+
+    #[test]
+    fn discards_and_thumbnails_keep_their_bytes() {
+        let version = "a.0000000000000001.1".parse().unwrap();
+        hold("room.request.Discard", &[Question::Discard([version].into())]);
+        let render = Question::RenderThumbnail { name: "a".parse().unwrap(), version, is_large: true };
+        hold("thumbnail.request.Render", &[render]);
+        hold("thumbnail.answer.Jpeg", &[ThumbnailAnswer::Jpeg(vec![0xff].into())]);
+        hold("thumbnail.answer.Unable", &[ThumbnailAnswer::Unable]);
+        hold("thumbnail.answer.Busy", &[ThumbnailAnswer::Busy]);
+        hold("thumbnail.answer.Undecodable", &[ThumbnailAnswer::Undecodable]);
+        hold("thumbnail.answer.TooLarge", &[ThumbnailAnswer::TooLarge]);
+    }
+
+    #[test]
+    fn the_rounds_of_a_lock_out_keep_their_bytes() {
+        let plan = RotationPlan {
+            stolen: ["b".parse().unwrap()].into(),
+            staying: [("a".parse().unwrap(), [1; 32])].into(),
+            cluster_key: "first-key".to_owned(),
+            api_token: "first-token".to_owned(),
+        };
+        let rounds = [Round::Accept, Round::Send, Round::Retire, Round::Finish];
+        hold("lock-out.request.Enter", &rounds.map(|round| Question::EnterRound(plan.clone(), round)));
     }
 
     #[test]
@@ -614,7 +754,7 @@ mod tests {
         assert!(minicbor::to_vec(&page).unwrap().len() < 1 << 20);
         let mut health = crate::NodeHealth::idle("a".parse().unwrap());
         (health.lost, health.fetching) = (vec![id; crate::MAX_LISTED], vec![id; crate::MAX_LISTED]);
-        assert!(minicbor::to_vec(Answer::Health(Box::new(health))).unwrap().len() < 1 << 20);
+        assert!(minicbor::to_vec(Answer::Health(Box::new(health), None)).unwrap().len() < 1 << 20);
         let longest = replaced(Some("a".repeat(kepler_types::version::MAX_CONTENT_TYPE_BYTES)));
         let answer = Answer::Replaced(vec![longest; MAX_REPLACED]);
         assert!(minicbor::to_vec(&answer).unwrap().len() < 1 << 20);

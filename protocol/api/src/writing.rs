@@ -14,6 +14,7 @@ use crate::Durability;
 /// `POST /v1/compose`: a file made from what is stored and from short texts; no byte of the former is sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct ComposeRequest {
     /// The name to write.
     pub to: Name,
@@ -30,14 +31,29 @@ pub struct ComposeRequest {
     pub durability: Durability,
 }
 
+impl ComposeRequest {
+    /// A request to write these pieces as the file `to`.
+    pub fn new(to: Name, pieces: Vec<ComposePiece>) -> Self {
+        Self {
+            to,
+            pieces,
+            content_type: None,
+            attributes: Attributes::default(),
+            durability: Durability::default(),
+        }
+    }
+}
+
 /// The most pieces of a [`ComposeRequest`].
 pub const MAX_PIECES: usize = 1_000;
 
 /// A piece of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum ComposePiece {
     /// Part of a stored file.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Stored {
         /// Its name.
         from: Name,
@@ -52,15 +68,29 @@ pub enum ComposePiece {
         length: Option<u64>,
     },
     /// A few bytes of UTF-8.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Text {
         /// The text.
         text: String,
     },
 }
 
+impl ComposePiece {
+    /// `length` bytes of a stored file from `offset` on, or all that follow. Without a `version`, the head is read.
+    pub const fn stored(from: Name, version: Option<String>, offset: u64, length: Option<u64>) -> Self {
+        Self::Stored { from, version, offset, length }
+    }
+
+    /// A few bytes of UTF-8.
+    pub const fn text(text: String) -> Self {
+        Self::Text { text }
+    }
+}
+
 /// `POST /v1/uploads`: a file that will come in parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewUpload {
     /// Its name, once it is complete.
     pub name: Name,
@@ -75,8 +105,16 @@ pub struct NewUpload {
     pub size: Option<u64>,
 }
 
+impl NewUpload {
+    /// An upload of unknown size.
+    pub fn new(name: Name) -> Self {
+        Self { name, content_type: None, attributes: Attributes::default(), size: None }
+    }
+}
+
 /// An upload in parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Upload {
     /// Names it: 32 hex digits.
     pub id: String,
@@ -102,6 +140,7 @@ pub struct Upload {
 
 /// A part of an upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct UploadPart {
     /// Its place, from 1.
     pub number: u32,
@@ -122,6 +161,7 @@ pub struct UploadPart {
 
 /// `GET /v1/uploads`: those that are not complete, the first thousand by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Uploads {
     /// The uploads.
     pub uploads: Vec<Upload>,
@@ -130,14 +170,23 @@ pub struct Uploads {
 /// `POST /v1/uploads/{id}/complete`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct CompleteRequest {
     /// How many parts there are: all from 1 to this one.
     pub parts: u32,
 }
 
+impl CompleteRequest {
+    /// The completion of an upload with so many parts.
+    pub const fn new(parts: u32) -> Self {
+        Self { parts }
+    }
+}
+
 /// `POST /v1/folders`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct NewFolder {
     /// Its name, which ends in a slash.
     pub name: Name,
@@ -146,9 +195,17 @@ pub struct NewFolder {
     pub attributes: Attributes,
 }
 
+impl NewFolder {
+    /// A folder without attributes.
+    pub fn new(name: Name) -> Self {
+        Self { name, attributes: Attributes::default() }
+    }
+}
+
 /// `POST /v1/folders/move` and `POST /v1/folders/copy`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct FolderRequest {
     /// The folder; ends in a slash.
     pub from: Name,
@@ -159,11 +216,20 @@ pub struct FolderRequest {
     pub overwrite: bool,
 }
 
+impl FolderRequest {
+    /// A move or copy that replaces no file.
+    pub const fn new(from: Name, to: Name) -> Self {
+        Self { from, to, overwrite: false }
+    }
+}
+
 /// One line of the response to a folder operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum FolderLine {
     /// How far it is; every half second.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {
         /// Names that are done; in the purge of one file, versions.
         done: u64,
@@ -171,14 +237,19 @@ pub enum FolderLine {
         total: u64,
     },
     /// A name that stays as it was.
-    #[schemars(transform = crate::added_fields::code)]
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Failed {
         /// The name.
         name: Name,
         /// Why.
         problem: String,
+        /// The `reason` or `type` of the matching problem, for common causes.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        #[schemars(with = "String")]
+        code: Option<String>,
     },
     /// The last line. If it is missing, repeat the request.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Total {
         /// Names that are done.
         done: u64,

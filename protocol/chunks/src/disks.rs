@@ -2,11 +2,10 @@
 //!
 //! Folders on one file system share its space, so every sum here counts a device once. [`inventory`] decides which disk is in
 //! which folder, [`traffic`] when one is stalled, [`outage`] how long repair waits for one that is missing, [`reserve`] how
-//! much space a write has to leave, and [`copies`] which copies of the database stay. [`message`] has what other members ask about them.
+//! much space a write has to leave, and [`copies`] which copies of the database stay.
 
 pub mod copies;
 pub mod inventory;
-pub mod message;
 pub mod outage;
 pub mod reserve;
 pub mod traffic;

@@ -4,7 +4,6 @@
 //! capacity in the roster includes it.
 
 pub mod admission;
-pub mod message;
 
 use std::collections::{BTreeMap, BTreeSet};
 

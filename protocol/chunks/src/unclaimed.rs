@@ -12,14 +12,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use kepler_api::wire::RestoreReport;
 use kepler_api::{DiskState, DiskStatus, NodeHealth, Release};
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
-use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
-use minicbor::{Decode, Encode};
 
 /// For how much running time after a loss a hold also takes the chunks that turn up, such as by the scan of a disk.
 pub const HOLD_OPEN_FOR: Duration = Duration::from_secs(86_400);
@@ -40,15 +39,6 @@ pub struct RestoredDatabase {
     pub database: Option<DatabaseId>,
     /// Whether it has merged a copy after which no file had changed.
     pub is_caught_up: bool,
-}
-
-/// A restore that the other members have not made up for, so that later files may have lost their names.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(map)]
-pub struct RestoreReport {
-    /// When the newest database copy was made that the node has merged, if it has merged one.
-    #[n(0)]
-    pub merged_until: Option<UnixMillis>,
 }
 
 /// The action that the [`Evidence`] requires.

@@ -24,6 +24,7 @@ pub const ROOT: &str = "root";
 
 /// The identity of a caller.
 #[derive(Clone, PartialEq, Eq)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum CallerId {
     /// A client with the cluster's API token.
     Root,
@@ -77,6 +78,7 @@ text_in_cbor!(CallerId, CallerId::from_str);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Right {
     /// To list and read files.
     #[n(0)]
@@ -102,6 +104,7 @@ pub enum Right {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Grant {
     /// The permitted action.
     #[n(0)]
@@ -126,6 +129,11 @@ fn read_on<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Erro
 }
 
 impl Grant {
+    /// A permission on the file or folder `on`, which is empty for the whole store.
+    pub const fn new(right: Right, on: String) -> Self {
+        Self { right, on }
+    }
+
     /// Whether the grant covers every name with this prefix.
     fn covers_all(&self, prefix: &str) -> bool {
         self.on.is_empty() || self.on.ends_with('/') && prefix.starts_with(&self.on)

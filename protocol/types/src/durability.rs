@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The durability level of a write: where it must be stored before it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Durability {
     /// Durable on the receiving node; replication continues in the background.
     Fast,

@@ -64,14 +64,6 @@ impl fmt::Debug for RotationPlan {
     }
 }
 
-/// A call of `/kepler/operations/1`. The answer is a `Result<(), RoundRefusal>`.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RoundRequest {
-    /// Save this round, and use its secrets.
-    #[n(75)]
-    Enter(#[n(0)] RotationPlan, #[n(1)] Round),
-}
-
 /// Why a member does not enter a round.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum RoundRefusal {

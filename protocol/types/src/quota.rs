@@ -40,6 +40,7 @@ impl Encoding for QuotaLimit {
 
 /// A folder's quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Quota {
     /// The folder; it ends in a slash.
     pub folder: Name,

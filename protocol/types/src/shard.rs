@@ -26,6 +26,7 @@ const PADDING: u64 = 64;
 /// How many data and parity shards a chunk is coded into.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Scheme {
     /// 2+1.
     #[n(0)]
@@ -110,6 +111,7 @@ impl fmt::Display for Scheme {
 
 /// How a cluster stores large chunks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum Redundancy {
     /// As whole copies.
     #[default]

@@ -27,6 +27,7 @@ const PARTS: &str = "parts:";
 
 /// The S3 ETag and checksums of a file or part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Sums {
     /// The S3 ETag: the MD5 in hexadecimal, or for a multipart upload the MD5 of the parts' MD5s and the part count.
     pub etag: String,

@@ -36,6 +36,7 @@ use crate::time::Instant;
 )]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum State {
     /// Not admitted or not ready: owns nothing, votes on nothing.
     #[n(0)]

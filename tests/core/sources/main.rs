@@ -2,9 +2,6 @@
 
 mod files;
 mod licences;
-mod modules;
 mod one_of_each;
 mod one_way;
-mod public_types;
-mod syntax;
 mod targets;

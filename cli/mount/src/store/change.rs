@@ -108,10 +108,7 @@ impl Store {
             let request = CopyRequest {
                 from: Some(from.clone()),
                 version: Some(here.etag.trim_matches('"').to_owned()),
-                cid: None,
-                content_type: None,
-                to: to.clone(),
-                durability: Durability::default(),
+                ..CopyRequest::new(to.clone())
             };
             let client = self.client.get();
             let call = client.call_with(MoveFile::default(), &request).condition(&condition(there.as_ref()));

@@ -180,14 +180,11 @@ impl Writer<'_> {
     async fn copy(&self, write: &Write, root: ChunkId) -> Result<Receipt> {
         let client = self.store.client.get();
         let request = CopyRequest {
-            from: None,
-            version: None,
             cid: Some(root),
-            content_type: None,
-            to: self.draft.name.clone(),
-            durability: Durability::default(),
+            attributes: write.attributes.clone(),
+            ..CopyRequest::new(self.draft.name.clone())
         };
-        let copy = CopyBody { request, attributes: write.attributes.clone() };
+        let copy = CopyBody::from(request);
         match client.call_with(CopyFile::default(), &copy).condition(&write.condition()).send().await {
             // Not retried: the chunks may have been collected.
             Err(error) if error.is_problem("chunk-unavailable") => Err(anyhow!("{error:#}")),

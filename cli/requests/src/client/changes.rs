@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::endpoint::{GetChanges, ListFiles};
-use kepler_protocol::api::{ChangePage, Changes, Listing, SCOPE_HEADER, SyncReport};
+use kepler_protocol::api::{Changes, Listing, SCOPE_HEADER, SyncReport};
 use reqwest::header::HeaderMap;
 
 use super::Client;
@@ -39,7 +39,7 @@ impl Client {
     /// The request fails. Its status is 410 if the cursor is no longer valid.
     pub async fn changes(&self, prefix: &str, cursor: Option<&str>, wait: bool) -> Result<(Changes, bool)> {
         let ScopedPage { page, has_majority, .. } = self.sync_changes(prefix, cursor, wait, None).await?;
-        Ok((page.names, has_majority))
+        Ok((page, has_majority))
     }
 
     /// The same for a two-way sync, which may report its state.
@@ -52,7 +52,7 @@ impl Client {
         cursor: Option<&str>,
         wait: bool,
         report: Option<&SyncReport>,
-    ) -> Result<ScopedPage<ChangePage>> {
+    ) -> Result<ScopedPage<Changes>> {
         let send = |wait: bool| {
             let mut call = self.call(GetChanges {
                 prefix: Some(prefix.to_owned()),

@@ -40,7 +40,7 @@ impl Client {
             as_of: self.as_of.as_ref().map(|past| past.token.clone()),
         };
         let (headers, page) = self.call(list).send_for_headers().await?;
-        page.inexact.iter().for_each(|inexact| self.warn_inexact(inexact));
+        page.inexact.iter().for_each(|inexact| self.warn_inexact(&inexact.name, &inexact.problem));
         self.warn_if_outdated(&headers);
         Ok((page, has_majority(&headers)))
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-use kepler_protocol::api::Inexact;
 use kepler_protocol::name::Name;
 
 use super::Client;
@@ -21,12 +20,9 @@ pub struct Past {
 
 impl Client {
     /// Warns once for each name that it is shown with an older version, or may be missing.
-    pub fn warn_inexact(&self, inexact: &Inexact) {
-        if self.as_of.as_ref().is_some_and(|past| past.is_news(&inexact.name)) {
-            (self.listener)(&Notice::Inexact {
-                name: inexact.name.clone(),
-                problem: inexact.problem.clone(),
-            });
+    pub fn warn_inexact(&self, name: &Name, problem: &str) {
+        if self.as_of.as_ref().is_some_and(|past| past.is_news(name)) {
+            (self.listener)(&Notice::Inexact { name: name.clone(), problem: problem.to_owned() });
         }
     }
 }

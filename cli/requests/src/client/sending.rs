@@ -169,15 +169,9 @@ impl Client {
             }
             _ => "run `kepler version` to check that it is a KeplerFS node",
         };
-        let mut problem = document.unwrap_or_else(|_| Problem {
-            kind: "unknown-answer".to_owned(),
-            title: status.to_string(),
-            status: status.as_u16(),
-            detail: format!("{} answered {status}: {advice}", self.nodes),
-            answered: None,
-            needed: None,
-            quota: None,
-            reason: None,
+        let mut problem = document.unwrap_or_else(|_| {
+            let detail = format!("{} answered {status}: {advice}", self.nodes);
+            Problem::new("unknown-answer".to_owned(), status.to_string(), status.as_u16(), detail)
         });
         let is_refused_sign_in = matches!(
             problem.kind.as_str(),

@@ -133,14 +133,15 @@ mod tests {
     use super::*;
 
     fn cluster() -> PinnedCluster {
-        PinnedCluster::new(LoginCertificate::new(String::new()))
+        PinnedCluster::new(LoginCertificate { public_key: String::new() })
     }
 
     fn report(ports: impl IntoIterator<Item = u32>, is_complete: bool) -> LoginInfo {
-        let mut info = LoginInfo::default();
-        info.addresses = ports.into_iter().map(|port| format!("a:{port}")).collect();
-        info.is_complete = is_complete;
-        info
+        LoginInfo {
+            addresses: ports.into_iter().map(|port| format!("a:{port}")).collect(),
+            is_complete,
+            ..LoginInfo::default()
+        }
     }
 
     #[test]

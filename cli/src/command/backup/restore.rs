@@ -61,7 +61,7 @@ fn show(
             output.print(&event, |_| format!("would {} {name}", word(action)))?;
         }
         BackupRestoreEvent::Warning { text } => output.warn(&json!(event), text),
-        BackupRestoreEvent::Failed(file) => output.error(&anyhow!("{}: {}", file.name, file.problem)),
+        BackupRestoreEvent::Failed { name, problem, .. } => output.error(&anyhow!("{name}: {problem}")),
         BackupRestoreEvent::Stopped { problem } => bail!("{problem}"),
         BackupRestoreEvent::Total(total) => return Ok(Some(total.clone())),
         _ => {}

@@ -182,7 +182,9 @@ impl<'a> Run<'a> {
                 RestoreLine::Failed { name, problem, .. } => {
                     self.output.error(&anyhow::anyhow!("{name}: {problem}"));
                 }
-                RestoreLine::Stopped { problem } => return Err(Failure::Unavailable(problem.clone()).into()),
+                RestoreLine::Stopped { problem, .. } => {
+                    return Err(Failure::Unavailable(problem.clone()).into());
+                }
                 RestoreLine::Total { counts } => return Ok(Some(*counts)),
             }
             Ok(None)

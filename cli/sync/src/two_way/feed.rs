@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
-use kepler_protocol::api::{ChangePage, FileEntry, Listing};
+use kepler_protocol::api::{Changes, FileEntry, Listing};
 use kepler_protocol::file_meta::{FileMeta, pinned};
 use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure, ScopedPage, files, paged};
@@ -107,7 +107,7 @@ impl Feed<'_> {
     pub async fn chunk_bytes(&self) -> Result<u64> {
         match self.state.get(CHUNK_BYTES)? {
             Some(bytes) => Ok(bytes),
-            None => Ok(self.page(None).await?.page.names.chunk_bytes),
+            None => Ok(self.page(None).await?.page.chunk_bytes),
         }
     }
 
@@ -157,7 +157,7 @@ impl Feed<'_> {
         loop {
             let answer = self.request(cursor.as_deref(), moves.running.is_empty()).await?;
             let is_same_move = moves.running == moves::running(self.prefix, &answer.page).collect();
-            let page = answer.page.names;
+            let page = answer.page;
             let is_same_scope = answer.scope == expected && page.complete == expected.is_none();
             let has_changes = page.changes.iter().any(|change| !is_held(&change.name));
             if has_changes || !is_same_move || !answer.has_majority || !is_same_scope {
@@ -191,14 +191,13 @@ impl Feed<'_> {
         };
         loop {
             let page = self.page_in(scope, Some(&cursor)).await?;
-            for change in &page.names.changes {
+            for change in &page.changes {
                 let Some(path) = self.path(&change.name)? else { continue };
                 self.state.update(path, |entry| {
                     entry.remote = change.file.as_ref().map(|file| remote(path, file))
                 })?;
             }
             moves::note(self.state, self.prefix, scope, &page, self.rules)?;
-            let page = page.names;
             if !page.more {
                 self.state.set(CURSOR, &page.cursor)?;
                 self.state.set(CHUNK_BYTES, &page.chunk_bytes)?;
@@ -211,7 +210,7 @@ impl Feed<'_> {
 
     /// Replaces the remote tree within `scope`, and returns a cursor from before the listing.
     async fn list(&self, scope: &Scope) -> Result<String> {
-        let cursor = self.page_in(scope, None).await?.names.cursor;
+        let cursor = self.page_in(scope, None).await?.cursor;
         self.enter(scope)?;
         let mut listing = pin!(files(paged(|after| self.listing_in(scope, after))));
         let mut listed = HashSet::new();
@@ -256,20 +255,20 @@ impl Feed<'_> {
         Ok(answer.page)
     }
 
-    async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<ChangePage> {
+    async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<Changes> {
         let answer = self.page(cursor).await?;
         self.check_not_renamed(&answer.page)?;
         // A node of an earlier release does not say which part of the folder a page covers.
-        ensure!(answer.page.names.complete || answer.scope.is_some(), not_listable(self.prefix));
+        ensure!(answer.page.complete || answer.scope.is_some(), not_listable(self.prefix));
         ensure!(answer.scope == scope.digest, ScopeChanged);
         Ok(answer.page)
     }
 
-    fn check_not_renamed(&self, page: &ChangePage) -> Result<()> {
+    fn check_not_renamed(&self, page: &Changes) -> Result<()> {
         moves::own_rename(self.state, self.prefix, page)?.map_or(Ok(()), |renamed| Err(renamed.into()))
     }
 
-    async fn page(&self, cursor: Option<&str>) -> Result<ScopedPage<ChangePage>> {
+    async fn page(&self, cursor: Option<&str>) -> Result<ScopedPage<Changes>> {
         for _ in 0..MAX_ATTEMPTS {
             match self.request(cursor, false).await {
                 Ok(answer) if !answer.has_majority => {}
@@ -283,7 +282,7 @@ impl Feed<'_> {
         Err(Failure::Partial.into())
     }
 
-    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<ScopedPage<ChangePage>> {
+    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<ScopedPage<Changes>> {
         self.client.sync_changes(self.prefix, cursor, wait, self.device.next_report().as_ref()).await
     }
 

@@ -139,12 +139,10 @@ fn index_entry(upload: &Upload, size: usize) -> PagedFile {
         Condition::Is(version) => Some(version.trim_matches('"').to_owned()),
         Condition::None | Condition::Absent => None,
     };
-    PagedFile {
-        name: upload.name.clone(),
-        size,
-        content_type: upload.media_type(),
-        attributes: upload.attributes.clone(),
-        if_match,
-        if_absent: upload.condition == Condition::Absent,
-    }
+    let mut entry = PagedFile::new(upload.name.clone(), size);
+    entry.content_type = upload.media_type();
+    entry.attributes = upload.attributes.clone();
+    entry.if_match = if_match;
+    entry.if_absent = upload.condition == Condition::Absent;
+    entry
 }

@@ -94,12 +94,10 @@ fn is_timeout(error: &Error) -> bool {
 
 /// Finds an interrupted upload of this file, or creates one.
 async fn begin(Request { client, upload, .. }: Request<'_>, size: Option<u64>) -> Result<api::Upload> {
-    let new = NewUpload {
-        name: upload.name.clone(),
-        content_type: upload.media_type(),
-        attributes: upload.attributes.clone(),
-        size,
-    };
+    let mut new = NewUpload::new(upload.name.clone());
+    new.content_type = upload.media_type();
+    new.attributes = upload.attributes.clone();
+    new.size = size;
     let is_same = |known: &api::Upload| {
         known.name == new.name && known.content_type == new.content_type && known.attributes == new.attributes
     };
@@ -338,7 +336,7 @@ impl Multipart<'_> {
     async fn complete(&self, sent: &SentParts) -> Result<Receipt> {
         let Request { client, upload, .. } = self.request;
         self.refuse_foreign_parts(sent).await?;
-        let body = CompleteRequest { parts: u32::try_from(sent.len())? };
+        let body = CompleteRequest::new(u32::try_from(sent.len())?);
         let deadline = Instant::now() + SILENCE;
         let unanswered = upload.unanswered.clone().unwrap_or_default();
         loop {

@@ -59,12 +59,14 @@ impl EmailSettings {
         let mut url = Url::parse(url).ok()?;
         let mut fields: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
         url.set_query(None);
-        let mut request = NewEmailAlert::default();
-        request.server = url.into();
-        request.to = fields.remove("to")?;
-        request.from = fields.remove("from");
-        request.user = fields.remove("user");
-        request.password = fields.remove("password");
+        let request = NewEmailAlert {
+            server: url.into(),
+            to: fields.remove("to")?,
+            from: fields.remove("from"),
+            user: fields.remove("user"),
+            password: fields.remove("password"),
+            ..NewEmailAlert::default()
+        };
         Self::new(&request).ok()
     }
 

@@ -8,10 +8,12 @@ use super::{EmailSettings, compose};
 use crate::webhook::DeliveryFailure;
 
 fn settings(change: impl FnOnce(&mut NewEmailAlert)) -> Result<EmailSettings, &'static str> {
-    let mut request = NewEmailAlert::default();
-    request.to = "anna@home.test".to_owned();
-    request.server = "mail.test".to_owned();
-    request.password = Some("secret".to_owned());
+    let mut request = NewEmailAlert {
+        to: "anna@home.test".to_owned(),
+        server: "mail.test".to_owned(),
+        password: Some("secret".to_owned()),
+        ..NewEmailAlert::default()
+    };
     change(&mut request);
     EmailSettings::new(&request)
 }

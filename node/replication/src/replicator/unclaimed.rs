@@ -88,7 +88,7 @@ async fn hold_of_members(handles: &Handles) -> Result<Option<Dot>> {
     let mut answers = stream::iter(others).map(ask_one).buffer_unordered(ASKED_AT_ONCE);
     let mut silent = None;
     while let Some((node, answer)) = answers.next().await {
-        let Some(Answer::Health(health)) = answer else {
+        let Some(Answer::Health(health, _)) = answer else {
             silent = Some(node);
             continue;
         };

@@ -56,8 +56,10 @@ mod tests {
     use super::*;
 
     fn excludes(typed: &[&str]) -> Result<Vec<String>, String> {
-        let mut options = BackupOptions::default();
-        options.excludes = typed.iter().map(ToString::to_string).collect();
+        let options = BackupOptions {
+            excludes: typed.iter().map(ToString::to_string).collect(),
+            ..BackupOptions::default()
+        };
         checked(options, false).map(|options| options.excludes)
     }
 
@@ -72,8 +74,7 @@ mod tests {
     #[test]
     fn a_sample_is_at_most_the_whole_repository() {
         for (percent, is_valid) in [(0, true), (100, true), (101, false)] {
-            let mut options = BackupOptions::default();
-            options.sample_percent = Some(percent);
+            let options = BackupOptions { sample_percent: Some(percent), ..BackupOptions::default() };
             assert_eq!(checked(options, true).is_ok(), is_valid, "{percent}");
         }
     }

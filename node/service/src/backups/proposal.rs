@@ -1,9 +1,9 @@
 //! Checks a backup before it is added, so that no password is written down for a target that cannot work.
 
 use anyhow::{anyhow, ensure};
+use kepler_api::wire::Answer;
 use kepler_api::{BackupCheck, BackupProposal, BackupTargetState, RecoverySteps, S3Credentials, shell_word};
 use kepler_backup::target::Target;
-use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
 use kepler_offsite::{BucketContents, try_bucket};
 use kepler_types::node_id::NodeId;
 
@@ -36,16 +36,16 @@ impl Backups {
     }
 
     async fn check_folder(&self, node: NodeId, path: &str) -> Result<BackupCheck, AdminError> {
-        match self.disks.ask(node, DiskQuestion::TryBackupFolder(path.to_owned())).await {
-            Ok(DiskAnswer::UsableFolder { has_repository: true }) => Ok(found(BackupTargetState::Repository)),
-            Ok(DiskAnswer::UsableFolder { has_repository: false }) => Ok(found(BackupTargetState::Empty)),
-            Ok(DiskAnswer::UnlistedFolder { listed, is_system_service }) => {
+        match self.disks.ask_about_folder(node, path).await {
+            Ok(Answer::UsableFolder { has_repository: true }) => Ok(found(BackupTargetState::Repository)),
+            Ok(Answer::UsableFolder { has_repository: false }) => Ok(found(BackupTargetState::Empty)),
+            Ok(Answer::UnlistedFolder { listed, is_system_service }) => {
                 let mut check =
                     unusable(format!("{path} is not in a folder of {node}'s BACKUP_DIRS setting"));
                 check.command = allowing_command(listed, path, is_system_service);
                 Ok(check)
             }
-            Ok(DiskAnswer::Failed(why)) => Ok(unusable(why)),
+            Ok(Answer::DiskFailed(why)) => Ok(unusable(why)),
             Ok(_) => Err(unexpected_answer(node)),
             Err(error) => Err(error),
         }
@@ -90,9 +90,7 @@ impl Backups {
 }
 
 fn found(state: BackupTargetState) -> BackupCheck {
-    let mut check = BackupCheck::default();
-    check.state = state;
-    check
+    BackupCheck { state, ..BackupCheck::default() }
 }
 
 fn unusable(problem: String) -> BackupCheck {

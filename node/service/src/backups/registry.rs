@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use kepler_api::{
-    BackupChange, BackupInfo, BackupOptions, BackupSecrets, BackupSetup, BackupTask, Durability,
-    HealthProblem, HealthStatus, NewBackup, ProblemKind,
+    BackupChange, BackupInfo, BackupOptions, BackupSecrets, BackupTask, Durability, HealthProblem,
+    HealthStatus, NewBackup, ProblemKind,
 };
 use kepler_backup::format::Id;
 use kepler_backup::io;
@@ -29,9 +29,9 @@ pub(super) const NO_CREDENTIALS: &str = "an S3 target needs AWS_ACCESS_KEY_ID an
 
 impl Backups {
     /// Adds a backup. Its first task opens or creates the repository.
-    pub async fn add(&self, new: BackupSetup) -> Result<BackupInfo, AdminError> {
-        let NewBackup { name, target, secrets, every_secs, append_only } = new.backup;
-        let options = options::checked(new.options, append_only).map_err(AdminError::Invalid)?;
+    pub async fn add(&self, new: NewBackup) -> Result<BackupInfo, AdminError> {
+        let NewBackup { name, target, secrets, every_secs, append_only, options } = new;
+        let options = options::checked(options, append_only).map_err(AdminError::Invalid)?;
         let target = parse_target(&target, &secrets)?;
         let every = options::period(every_secs);
         self.validate(&name, &target, every).await?;

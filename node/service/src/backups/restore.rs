@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use kepler_api::{BackupRestoreEvent, BackupSnapshotRestore, CodedLine, SkippedFile};
+use kepler_api::{BackupRestoreEvent, BackupSnapshotRestore, SkippedFile};
 use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
 use kepler_backup::restore::{Selection, SnapshotReader, SnapshotSelector};
@@ -36,7 +36,7 @@ use super::{Backups, failed, on_own_thread};
 use crate::AdminError;
 
 /// The lines of a restore. Dropping the stream ends the restore.
-pub type BackupRestoreStream = Pin<Box<dyn Stream<Item = CodedLine<BackupRestoreEvent>> + Send + Sync>>;
+pub type BackupRestoreStream = Pin<Box<dyn Stream<Item = BackupRestoreEvent> + Send + Sync>>;
 
 struct RestoreRun {
     backups: Arc<Backups>,

@@ -68,9 +68,8 @@ impl ClusterAddress {
     }
 
     pub fn info(&self) -> AddressInfo {
-        let mut info = AddressInfo::default();
-        info.moved_from = *self.moved_from.lock();
-        info.cluster_id = self.cluster_id();
+        let moved_from = *self.moved_from.lock();
+        let mut info = AddressInfo { moved_from, cluster_id: self.cluster_id(), ..AddressInfo::default() };
         let gateways = *self.gateways.lock();
         if let Some((cluster, gateways)) = info.cluster_id.zip(gateways)
             && !self.https.is_enabled()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kepler_alerts::announced_status;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice, RosterMembers};
-use kepler_api::{AlertInfo, AlertList, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
+use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
 use kepler_base::clock::wall_clock;
 use kepler_offsite::email::EmailSettings;
 use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
@@ -112,8 +112,8 @@ impl Alerts {
     }
 
     /// The alerts with the recipients of their e-mail, and the muted keys.
-    pub(crate) async fn overview(&self) -> Result<AlertList, ReadError> {
-        let mut list = AlertList::default();
+    pub(crate) async fn overview(&self) -> Result<kepler_api::Alerts, ReadError> {
+        let mut list = kepler_api::Alerts::default();
         for Alert { info, sealed } in self.list().await? {
             // An alert that cannot be decrypted is still listed, so that it can be removed.
             if info.server.starts_with("smtp")

@@ -213,7 +213,7 @@ impl Invitations {
         for stored in self.entries().await? {
             // Closing writes the record again, and makes the time of its use the expiry.
             let used_at = stored.written_at.min(stored.value.expires);
-            used.extend(stored.value.used_by().map(|node| api::UsedInvitation::new(node, used_at)));
+            used.extend(stored.value.used_by().map(|node| api::UsedInvitation { node, used_at }));
         }
         used.sort_by_key(|invitation| invitation.used_at);
         Ok(used)

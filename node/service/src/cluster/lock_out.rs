@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
+use kepler_api::wire::Question;
 use kepler_api::{LockOutProgress, LockOutRequest, LockOutStep};
 use kepler_catalog::roster::Roster;
 use kepler_net::swarm::Service;
 use kepler_replication::Handles;
-use kepler_types::lock_out::{RotationPlan, Round, RoundRefusal, RoundRequest};
+use kepler_types::lock_out::{RotationPlan, Round, RoundRefusal};
 use kepler_types::node_id::NodeId;
+use kepler_types::wire::Message as _;
 use tokio::time::Instant;
 
 pub use self::rounds::LockOutRounds;
@@ -192,11 +194,10 @@ impl LockOutCoordinator {
         round: Round,
     ) -> Result<(), RoundRefusal> {
         let identity = *plan.staying.get(&node).ok_or(RoundRefusal::Stranger)?;
-        let request = RoundRequest::Enter(plan.clone(), round);
         if node == self.handles.me {
-            return self.rounds.answer(identity, request).await;
+            return self.rounds.answer(identity, plan.clone(), round).await;
         }
-        let body = minicbor::to_vec(request).expect("a request of ours encodes");
+        let body = Question::EnterRound(plan.clone(), round).to_bytes();
         let answer =
             self.handles.swarm.call_pinned(node, identity, Service::Operations, &body, ANSWER_WITHIN);
         let answer = answer.await.map_err(|error| RoundRefusal::Failed(error.to_string()))?;
@@ -264,10 +265,11 @@ fn is_majority(staying: &Identities, roster: &Roster) -> bool {
 }
 
 fn progress(staying: &Identities) -> LockOutProgress {
-    let mut progress = LockOutProgress::default();
-    progress.staying = staying.keys().copied().collect();
-    progress.identities = staying.values().map(hex::encode).collect();
-    progress
+    LockOutProgress {
+        staying: staying.keys().copied().collect(),
+        identities: staying.values().map(hex::encode).collect(),
+        ..LockOutProgress::default()
+    }
 }
 
 fn conflict(why: impl Into<String>) -> AdminError {

@@ -29,7 +29,7 @@ pub type EventStream = Pin<Box<dyn Stream<Item = Result<api::Event, u64>> + Send
 pub type VerifyStream = Pin<Box<dyn Stream<Item = api::VerifyLine> + Send + Sync>>;
 
 /// The progress of a folder operation.
-pub type FolderStream = Pin<Box<dyn Stream<Item = api::CodedLine<api::FolderLine>> + Send + Sync>>;
+pub type FolderStream = Pin<Box<dyn Stream<Item = api::FolderLine> + Send + Sync>>;
 
 /// A file to be written: a put, a copy, an append and the end of an upload in parts differ only in their pieces.
 pub struct WriteRequest {

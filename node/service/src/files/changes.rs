@@ -88,9 +88,9 @@ pub struct FeedPage {
     pub consistency: Consistency,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
-    /// As [`kepler_api::ChangePage::moving`].
+    /// As [`kepler_api::Changes::moving`].
     pub moving: BTreeSet<String>,
-    /// As [`kepler_api::ChangePage::shared_folders`].
+    /// As [`kepler_api::Changes::shared_folders`].
     pub shared_folders: BTreeMap<String, Name>,
 }
 

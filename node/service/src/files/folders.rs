@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
 use futures::{FutureExt as _, StreamExt as _};
-use kepler_api::{CodedLine, FolderLine};
+use kepler_api::FolderLine;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
@@ -71,11 +71,11 @@ struct Client {
     by: Option<CallerId>,
     /// A WebDAV client's locks. Its job leaves alone what others have locked.
     submitted: Option<SubmittedLocks>,
-    lines: Option<mpsc::Sender<CodedLine<FolderLine>>>,
+    lines: Option<mpsc::Sender<FolderLine>>,
 }
 
 impl Client {
-    async fn send(&mut self, line: CodedLine<FolderLine>) {
+    async fn send(&mut self, line: FolderLine) {
         if let Some(sender) = &self.lines
             && sender.send_timeout(line, CLIENT_TIMEOUT).await.is_err()
         {
@@ -146,7 +146,7 @@ impl Folders {
                     Ok(total) => total,
                     Err(error) => return warn!(%error, folder = %from, "a folder operation did not start"),
                 };
-                client.send(FolderLine::Progress { done: 0, total }.into()).await;
+                client.send(FolderLine::Progress { done: 0, total }).await;
                 if client.lines.is_none() {
                     return;
                 }
@@ -273,19 +273,19 @@ impl Folders {
             job.handle_reply(self.store.now(), id, result)?;
             if reported_at.elapsed() >= PROGRESS_EVERY {
                 reported_at = Instant::now();
-                client.send(FolderLine::Progress { done: job.done(), total }.into()).await;
+                client.send(FolderLine::Progress { done: job.done(), total }).await;
             }
             while let Some(event) = job.poll_event() {
                 let line = match event {
                     Event::Failed { name, problem, code } => {
-                        CodedLine::new(FolderLine::Failed { name, problem }, code)
+                        FolderLine::Failed { name, problem, code: code.map(str::to_owned) }
                     }
                     Event::Finished { done, mut failed } => {
                         if let Some(failure) = self.finish(job.work().clone()).boxed().await {
                             failed += 1;
-                            client.send(failure.into()).await;
+                            client.send(failure).await;
                         }
-                        FolderLine::Total { done, failed }.into()
+                        FolderLine::Total { done, failed }
                     }
                 };
                 client.send(line).await;
@@ -299,7 +299,8 @@ impl Folders {
         let FolderWork::Move { from, to, .. } = work else { return None };
         let error = self.shared_folders.move_quotas(&from, &to).await.err()?;
         warn!(%error, %from, %to, "could not move the quota of a shared folder");
-        Some(FolderLine::Failed { name: from, problem: format!("its quota may not have moved: {error}") })
+        let problem = format!("its quota may not have moved: {error}");
+        Some(FolderLine::Failed { name: from, problem, code: None })
     }
 
     async fn perform(

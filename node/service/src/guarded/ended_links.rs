@@ -32,7 +32,7 @@ impl GuardedServices {
                     _ => LinkTarget::new(name),
                 });
             }
-            page.links.push(EndedLink::new(link.info, targets));
+            page.links.push(EndedLink { link: link.info, targets });
         }
         page.next = next;
         Ok(page)

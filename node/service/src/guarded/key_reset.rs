@@ -144,9 +144,8 @@ async fn reset(
     // Late, because a saved login needs the old certificate to repeat the reset.
     let certificate = keys.secrets.replace_login_certificate().boxed().await?;
     keys.secrets.finish_reset(generation + 1).boxed().await?;
-    let mut outcome = KeyResetOutcome::new(certificate, review);
-    outcome.token = token;
-    outcome.remedies = leftovers.unwrap_or_default().remedies();
+    let remedies = leftovers.unwrap_or_default().remedies();
+    let mut outcome = KeyResetOutcome { token, certificate, review, warnings: Vec::new(), remedies };
     outcome.warnings.extend(warning);
     outcome.warnings.extend(lock_outs.iter().map(HealthProblem::reason));
     Ok(outcome)

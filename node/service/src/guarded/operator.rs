@@ -204,7 +204,7 @@ impl OperatorServices<'_> {
     }
 
     /// The alerts, without their URLs.
-    pub async fn alerts(&self) -> Result<api::AlertList, AdminError> {
+    pub async fn alerts(&self) -> Result<api::Alerts, AdminError> {
         Ok(self.services.alerts.overview().boxed().await?)
     }
 

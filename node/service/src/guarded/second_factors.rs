@@ -23,7 +23,7 @@ impl GuardedServices {
         for (name, id) in users {
             factors.extend(keys.second_factors.second_factor_info(name, &id).boxed().await?);
         }
-        let mut answer = api::SecondFactors::new(factors);
+        let mut answer = api::SecondFactors { factors, removed_by_reset: false };
         if let Some(owner) = owner {
             answer.removed_by_reset = keys.second_factors.was_removed_by_reset(&owner.id).boxed().await?;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{FutureExt as _, stream};
-use kepler_api::{CodedLine, FolderLine};
+use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
 use kepler_records::history::purge::{OwnHistory, PurgeResult, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
@@ -97,7 +97,7 @@ impl Purge {
                 0 => Err(WriteError::NotFound(missing)),
                 _ => {
                     self.base.admission.count_history().await;
-                    Ok(FolderLine::Total { done: 1, failed: 0 }.into())
+                    Ok(FolderLine::Total { done: 1, failed: 0 })
                 }
             }
         };
@@ -112,12 +112,12 @@ impl Purge {
                 let (done, total) = *progress.borrow();
                 FolderLine::Progress { done, total }
             };
-            _ = lines.try_send(line().into());
+            _ = lines.try_send(line());
             let last = match with_progress(purging, &lines, line).await {
                 Ok(total) => total,
                 Err(error) => {
                     lines.send(failed_line(name, &error)).await.ok()?;
-                    FolderLine::Total { done: 0, failed: 1 }.into()
+                    FolderLine::Total { done: 0, failed: 1 }
                 }
             };
             lines.send(last).await.ok()
@@ -140,7 +140,7 @@ impl Purge {
                 self.report_pages(folder, &mut progress, &lines).await?;
             }
             self.base.admission.count_history().await;
-            lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }.into()).await.ok()
+            lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }).await.ok()
         }))
     }
 
@@ -149,7 +149,7 @@ impl Purge {
         &self,
         folder: &Folder,
         progress: &mut Progress,
-        sender: &mpsc::Sender<CodedLine<FolderLine>>,
+        sender: &mpsc::Sender<FolderLine>,
     ) -> Option<()> {
         loop {
             let mut lines = Vec::new();
@@ -165,7 +165,7 @@ impl Purge {
             if result.is_err() || progress.after.is_none() {
                 return result.ok();
             }
-            sender.send(progress.line().into()).await.ok()?;
+            sender.send(progress.line()).await.ok()?;
         }
     }
 
@@ -173,7 +173,7 @@ impl Purge {
         &self,
         folder: &Folder,
         progress: &mut Progress,
-        lines: &mut Vec<CodedLine<FolderLine>>,
+        lines: &mut Vec<FolderLine>,
     ) -> Result<(), WriteError> {
         let select = match self.request.scope {
             Scope::All => Select::All,
@@ -201,8 +201,9 @@ impl Purge {
                     Ok(_) => progress.done += 1,
                     Err(failure) => {
                         progress.failed += 1;
-                        let line = FolderLine::Failed { name, problem: failure.to_string() };
-                        lines.push(CodedLine::new(line, WriteError::from(failure).code()));
+                        let problem = failure.to_string();
+                        let code = WriteError::from(failure).code().map(str::to_owned);
+                        lines.push(FolderLine::Failed { name, problem, code });
                     }
                 }
             }
@@ -226,15 +227,12 @@ pub fn writable_parts(caller: &Caller, folder: &Folder) -> Vec<Folder> {
     parts
 }
 
-fn failed_line(name: Name, error: &WriteError) -> CodedLine<FolderLine> {
-    CodedLine::new(FolderLine::Failed { name, problem: error.to_string() }, error.code())
+fn failed_line(name: Name, error: &WriteError) -> FolderLine {
+    FolderLine::Failed { name, problem: error.to_string(), code: error.code().map(str::to_owned) }
 }
 
 /// The lines that `work` sends from a task of its own.
-fn in_background<F>(
-    base: &Storage,
-    work: impl FnOnce(mpsc::Sender<CodedLine<FolderLine>>) -> F,
-) -> FolderStream
+fn in_background<F>(base: &Storage, work: impl FnOnce(mpsc::Sender<FolderLine>) -> F) -> FolderStream
 where
     F: Future<Output = Option<()>> + Send + 'static,
 {
@@ -249,7 +247,7 @@ where
 /// stop between deleting a file and destroying its versions.
 async fn with_progress<T>(
     work: impl Future<Output = T>,
-    lines: &mpsc::Sender<CodedLine<FolderLine>>,
+    lines: &mpsc::Sender<FolderLine>,
     line: impl Fn() -> FolderLine,
 ) -> T {
     let mut work = pin!(work);
@@ -257,7 +255,7 @@ async fn with_progress<T>(
         match timeout(PROGRESS_EVERY, &mut work).await {
             Ok(output) => return output,
             // A client that is slow to read misses one.
-            Err(_) => _ = lines.try_send(line().into()),
+            Err(_) => _ = lines.try_send(line()),
         }
     }
 }

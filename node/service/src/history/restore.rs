@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
-use kepler_api::{CodedLine, RestoreAction, RestoreCounts, RestoreLine};
+use kepler_api::{RestoreAction, RestoreCounts, RestoreLine};
 use kepler_base::tasks::Tasks;
 use kepler_catalog::seen::Seen;
 use kepler_records::history::as_of::{Doubt, Point, State};
@@ -47,7 +47,7 @@ const BUFFERED_LINES: usize = 64;
 const RECENT_RECORDS: usize = 256;
 
 /// The lines of a restore.
-pub type RestoreStream = Pin<Box<dyn Stream<Item = CodedLine<RestoreLine>> + Send + Sync>>;
+pub type RestoreStream = Pin<Box<dyn Stream<Item = RestoreLine> + Send + Sync>>;
 
 #[derive(Clone, Debug)]
 pub struct Restore {
@@ -172,7 +172,7 @@ impl Restorer {
                 let inexact = doubt.map(|doubt| report(name, doubt, &mut counts));
                 let lines = self.restore_file(change, counts, dry_run, at, by).await?;
                 let lines = std::iter::once(started).chain(inexact).chain(lines);
-                return Ok(Box::pin(stream::iter(lines.map(CodedLine::from))));
+                return Ok(Box::pin(stream::iter(lines)));
             }
         };
         self.check_folder(&folder, moment.as_ref()).await?;
@@ -208,9 +208,7 @@ impl Restorer {
                 let _ = sender.send(last).await;
             }
         });
-        Ok(Box::pin(
-            stream::iter([CodedLine::from(started)]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx))),
-        ))
+        Ok(Box::pin(stream::iter([started]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx)))))
     }
 
     /// The version to restore of the file with this recent `history`, and why it is not exactly the wanted one.
@@ -368,9 +366,11 @@ impl Restorer {
         &self,
         restore: Arc<FolderRestore>,
         mut after: Option<Name>,
-        lines: &mpsc::Sender<CodedLine<RestoreLine>>,
-    ) -> Option<CodedLine<RestoreLine>> {
-        let stopped = |problem, code| Some(CodedLine::new(RestoreLine::Stopped { problem }, code));
+        lines: &mpsc::Sender<RestoreLine>,
+    ) -> Option<RestoreLine> {
+        let stopped = |problem, code: Option<&str>| {
+            Some(RestoreLine::Stopped { problem, code: code.map(str::to_owned) })
+        };
         let prefix = restore.folder.as_str();
         let undeletes = restore.moment.is_none();
         let total = match self.past.count_names(prefix, undeletes).await {
@@ -397,18 +397,18 @@ impl Restorer {
                 _ = ticks.tick() => {
                     let progress = RestoreLine::Progress { done, total: total.max(done), after: after.clone(), counts };
                     // A client that is slow to read misses one.
-                    let _ = lines.try_send(progress.into());
+                    let _ = lines.try_send(progress);
                     continue;
                 }
                 next = outcomes.next() => next,
             };
             let (name, outcome) = match next {
-                None => return Some(RestoreLine::Total { counts }.into()),
+                None => return Some(RestoreLine::Total { counts }),
                 Some(Err(error)) => return stopped(error.to_string(), error.code()),
                 Some(Ok(next)) => next,
             };
             if let Ok((_, Some(doubt))) = outcome {
-                lines.send(report(name.clone(), doubt, &mut counts).into()).await.ok()?;
+                lines.send(report(name.clone(), doubt, &mut counts)).await.ok()?;
             }
             match outcome.map(|(outcome, _)| outcome) {
                 Ok(Outcome::Absent) => {}
@@ -416,15 +416,16 @@ impl Restorer {
                 Ok(Outcome::Changed(changed)) => {
                     counts.count(changed.action, changed.size);
                     if restore.dry_run {
-                        lines.send(changed.into_line().into()).await.ok()?;
+                        lines.send(changed.into_line()).await.ok()?;
                     }
                 }
                 Err(error) if stops_all(&error) => return stopped(format!("{name}: {error}"), code(error)),
                 Err(error) => {
                     counts.failed += 1;
-                    let line =
-                        RestoreLine::Failed { name: name.clone(), problem: problem(&error), older: false };
-                    lines.send(CodedLine::new(line, code(error))).await.ok()?;
+                    let problem = problem(&error);
+                    let code = code(error).map(str::to_owned);
+                    let line = RestoreLine::Failed { name: name.clone(), problem, older: false, code };
+                    lines.send(line).await.ok()?;
                 }
             }
             (done, after) = (done + 1, Some(name));
@@ -541,7 +542,7 @@ impl Restorer {
 fn report(name: Name, doubt: Doubt, counts: &mut RestoreCounts) -> RestoreLine {
     let older = matches!(doubt, Doubt::Older(_));
     *(if older { &mut counts.older } else { &mut counts.failed }) += 1;
-    RestoreLine::Failed { name, problem: doubt.to_string(), older }
+    RestoreLine::Failed { name, problem: doubt.to_string(), older, code: None }
 }
 
 /// Whether the following names would fail too, so that the client had better try another node.

@@ -45,7 +45,7 @@ impl OpenCode {
         // With 96 bits the link fits into a line of 80 columns.
         let code = format!("{PREFIX}{}", hex::encode(random::bytes::<12>()?));
         let expires = UnixMillis(now.0 + LIFETIME.as_millis() as u64);
-        Ok(Self { secret: SetupCode::new(code, expires), recipient, generation })
+        Ok(Self { secret: SetupCode { code, expires }, recipient, generation })
     }
 
     fn accepts(&self, code: &str, now: UnixMillis) -> bool {

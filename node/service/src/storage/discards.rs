@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use kepler_api::wire::Question;
 use kepler_chunks::replicator::rules;
-use kepler_chunks::room::message::RoomRequest;
 use kepler_net::swarm::Service;
 use kepler_records::multipart::UploadId;
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
+use kepler_types::wire::Message as _;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::{debug, warn};
@@ -32,7 +33,7 @@ const REPEAT_AFTER: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs
 /// The most requests that wait to be repeated. Further ones are sent once.
 const MAX_REPEATED: usize = 256;
 
-/// Both sides of a [`RoomRequest`].
+/// Both sides of a [`Question::Discard`].
 pub struct Discards {
     handles: Handles,
     repeated: Semaphore,
@@ -66,13 +67,12 @@ impl Discards {
         let this = self.clone();
         let (done, is_done) = oneshot::channel::<()>();
         let discarding = async move {
-            let request = RoomRequest::Discard(abandoned);
-            this.ask_all(&request).await;
+            this.ask_all(&abandoned).await;
             drop(done);
             let Ok(_turn) = this.repeated.try_acquire() else { return };
             for pause in REPEAT_AFTER {
                 tokio::time::sleep(pause).await;
-                this.ask_all(&request).await;
+                this.ask_all(&abandoned).await;
             }
         };
         let tasks = &self.handles.tasks;
@@ -80,9 +80,9 @@ impl Discards {
         let _ = tokio::time::timeout(FREED_WITHIN, is_done).await;
     }
 
-    async fn ask_all(&self, request: &RoomRequest) {
+    async fn ask_all(&self, abandoned: &BTreeSet<Dot>) {
         let Handles { me, swarm, view, .. } = &self.handles;
-        let body = &Bytes::from(minicbor::to_vec(request).expect("writing to memory cannot fail"));
+        let body = &Bytes::from(Question::Discard(abandoned.clone()).to_bytes());
         let view = view.borrow().clone();
         let peers = view.members().filter(|member| member.id != *me && member.state.is_reachable());
         let peers: Vec<NodeId> = peers.map(|member| member.id).collect();
@@ -91,11 +91,11 @@ impl Discards {
                 debug!(%peer, %error, "a peer has not confirmed that it discarded an abandoned write");
             }
         });
-        tokio::join!(self.answer(request.clone()), join_all(asking));
+        tokio::join!(self.answer(abandoned.clone()), join_all(asking));
     }
 
     /// Discards the pieces on this node, and returns their bytes.
-    pub async fn answer(&self, RoomRequest::Discard(mut abandoned): RoomRequest) -> u64 {
+    pub(crate) async fn answer(&self, mut abandoned: BTreeSet<Dot>) -> u64 {
         {
             let mut recent = self.recent.lock();
             let earlier = recent.of(None);

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
-use futures::future::BoxFuture;
+use anyhow::anyhow;
+use kepler_api::wire::{Answer, Question};
 use kepler_api::{DiskRequest, NodeDisks, SettingsSource};
 use kepler_base::installation::{explain_denied_folder, settings_source};
-use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
 use kepler_replication::Handles;
 use kepler_store::DiskCommandError;
 use kepler_types::node_id::NodeId;
@@ -27,7 +26,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(25);
 /// The most folders that are tried at once. Each keeps a thread for as long as its disk hangs.
 const FOLDERS_AT_ONCE: usize = 4;
 
-/// Both sides of a [`DiskQuestion`].
+/// Both sides of the questions about disks and backup folders.
 pub struct MemberDisks {
     handles: Handles,
     names: Arc<Names>,
@@ -52,28 +51,33 @@ impl MemberDisks {
             return Ok(self.manage_own(change).await.map_err(OperatorError::from)?);
         };
         let question = match change {
-            Some(DiskRequest { action, disk, force }) => DiskQuestion::Change { action, disk, force },
-            None => DiskQuestion::List,
+            Some(DiskRequest { action, disk, force }) => Question::ChangeDisk { action, disk, force },
+            None => Question::ListDisks,
         };
         match self.ask(node, question).await? {
-            DiskAnswer::Disks(disks) => Ok(NodeDisks { node, disks }),
-            DiskAnswer::NoSuchDisk(why) => Err(AdminError::NotFound(format!("{node}: {why}"))),
-            DiskAnswer::Failed(why) => Err(AdminError::Conflict(format!("{node}: {why}"))),
+            Answer::Disks(disks) => Ok(NodeDisks { node, disks }),
+            Answer::NoSuchDisk(why) => Err(AdminError::NotFound(format!("{node}: {why}"))),
+            Answer::DiskFailed(why) => Err(AdminError::Conflict(format!("{node}: {why}"))),
             _ => Err(unexpected_answer(node)),
         }
     }
 
-    /// Asks a member, which may be this node. One that is down or silent gives [`AdminError::Target`].
-    pub(crate) async fn ask(&self, node: NodeId, question: DiskQuestion) -> Result<DiskAnswer, AdminError> {
+    /// Asks a member, which may be this node, whether a new backup could use its folder at `path`.
+    pub(crate) async fn ask_about_folder(&self, node: NodeId, path: &str) -> Result<Answer, AdminError> {
         if node == self.handles.me {
-            return Ok(self.answer(question).await);
+            return Ok(self.answer_about_folder(path).await);
         }
+        self.ask(node, Question::TryBackupFolder(path.to_owned())).await
+    }
+
+    /// Asks another member. One that is down or silent gives [`AdminError::Target`].
+    async fn ask(&self, node: NodeId, question: Question) -> Result<Answer, AdminError> {
         self.check_can_answer(node)?;
         match send_question(&self.handles.swarm, node, &question, ANSWER_WITHIN).await {
             Ok(answer) => minicbor::decode(&answer).map_err(|_| unexpected_answer(node)),
             Err(error) => {
                 let advice = match question {
-                    DiskQuestion::Change { .. } => "it may have made the change, so list its disks again",
+                    Question::ChangeDisk { .. } => "it may have made the change, so list its disks again",
                     _ => "check that it is running",
                 };
                 Err(AdminError::Target(format!("{node} did not answer ({error}): {advice}")))
@@ -81,20 +85,20 @@ impl MemberDisks {
         }
     }
 
-    /// Answers a question about this node.
-    pub fn answer(&self, question: DiskQuestion) -> BoxFuture<'_, DiskAnswer> {
-        Box::pin(async move {
-            let answer = match question {
-                DiskQuestion::List => self.answer_with_disks(None).await,
-                DiskQuestion::Change { action, disk, force } => {
-                    self.answer_with_disks(Some(DiskRequest { action, disk, force })).await
-                }
-                DiskQuestion::TryBackupFolder(path) => {
-                    let tried = self.try_backup_folder(PathBuf::from(&path)).await;
-                    tried.with_context(|| format!("{} cannot use {path}", self.handles.me))
-                }
-            };
-            answer.unwrap_or_else(|error| DiskAnswer::Failed(format!("{error:#}")))
+    /// Applies `change`, if there is one, and answers with this node's disks.
+    pub(crate) async fn answer_with_disks(&self, change: Option<DiskRequest>) -> Answer {
+        match self.manage_own(change).await {
+            Ok(own) => Answer::Disks(own.disks),
+            Err(error @ DiskCommandError::Unknown { .. }) => Answer::NoSuchDisk(error.to_string()),
+            Err(error) => Answer::DiskFailed(format!("{:#}", anyhow!(error))),
+        }
+    }
+
+    /// Answers whether a new backup could use this node's folder at `path`.
+    pub(crate) async fn answer_about_folder(&self, path: &str) -> Answer {
+        let tried = self.try_backup_folder(PathBuf::from(path)).await;
+        tried.unwrap_or_else(|error| {
+            Answer::DiskFailed(format!("{} cannot use {path}: {error:#}", self.handles.me))
         })
     }
 
@@ -117,21 +121,13 @@ impl MemberDisks {
         Ok(NodeDisks { node: self.handles.me, disks: disks.status().await? })
     }
 
-    async fn answer_with_disks(&self, change: Option<DiskRequest>) -> anyhow::Result<DiskAnswer> {
-        match self.manage_own(change).await {
-            Ok(own) => Ok(DiskAnswer::Disks(own.disks)),
-            Err(error @ DiskCommandError::Unknown { .. }) => Ok(DiskAnswer::NoSuchDisk(error.to_string())),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// The asker turns [`DiskAnswer::UnlistedFolder`] into a `kepler init` command, which cannot change an environment.
-    fn unlisted_folder(&self, path: &Path) -> DiskAnswer {
+    /// The asker turns [`Answer::UnlistedFolder`] into a `kepler init` command, which cannot change an environment.
+    fn unlisted_folder(&self, path: &Path) -> Answer {
         let listed = self.backup_dirs.iter().map(|folder| folder.display().to_string()).collect();
         match settings_source() {
-            SettingsSource::SystemService => DiskAnswer::UnlistedFolder { listed, is_system_service: true },
-            SettingsSource::UserFile => DiskAnswer::UnlistedFolder { listed, is_system_service: false },
-            _ => DiskAnswer::Failed(format!(
+            SettingsSource::SystemService => Answer::UnlistedFolder { listed, is_system_service: true },
+            SettingsSource::UserFile => Answer::UnlistedFolder { listed, is_system_service: false },
+            _ => Answer::DiskFailed(format!(
                 "{} is not in a backup folder of {}. A container needs the folder as a volume. Restart the node \
                  with the folder in the environment variable BACKUP_DIRS",
                 path.display(),
@@ -140,7 +136,7 @@ impl MemberDisks {
         }
     }
 
-    async fn try_backup_folder(&self, path: PathBuf) -> anyhow::Result<DiskAnswer> {
+    async fn try_backup_folder(&self, path: PathBuf) -> anyhow::Result<Answer> {
         if !self.backup_dirs.iter().any(|folder| path.starts_with(folder)) {
             return Ok(self.unlisted_folder(&path));
         }
@@ -155,7 +151,7 @@ impl MemberDisks {
         };
         let late = |_| anyhow!("the disk did not answer within {} s", CHECK_WITHIN.as_secs());
         let has_repository = tokio::time::timeout(CHECK_WITHIN, attempt).await.map_err(late)??;
-        Ok(DiskAnswer::UsableFolder { has_repository })
+        Ok(Answer::UsableFolder { has_repository })
     }
 }
 

@@ -232,7 +232,7 @@ impl Members {
             answers.entry(member.id).or_insert(None);
         }
         let nodes = answers.into_iter().map(|(node, answer)| match answer {
-            Some(Answer::Health(health)) => api::NodeTasks { node, answered: true, tasks: health.tasks },
+            Some(Answer::Health(health, _)) => api::NodeTasks { node, answered: true, tasks: health.tasks },
             _ => api::NodeTasks { node, answered: false, tasks: Vec::new() },
         });
         api::Tasks { nodes: nodes.collect() }
@@ -240,14 +240,10 @@ impl Members {
 
     pub fn ask_for_report(&self, node: NodeId) -> BoxFuture<'_, Option<NodeReport>> {
         Box::pin(async move {
-            if node == self.me {
-                return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
-            }
-            if self.swarm.links().to(node).measured().is_unreached() {
+            if node != self.me && self.swarm.links().to(node).measured().is_unreached() {
                 return None;
             }
-            let answer = send_question(&self.swarm, node, Question::Health, ANSWER_WITHIN).await.ok()?;
-            NodeReport::from_answer(&answer)
+            NodeReport::from_answer(self.ask_one(node, &Question::Health, ANSWER_WITHIN).await?)
         })
     }
 
@@ -291,7 +287,7 @@ async fn any_confirms(answers: impl Stream<Item = Option<bool>>) -> Result<bool,
 pub(crate) async fn send_question(
     swarm: &swarm::Handle,
     node: NodeId,
-    question: impl minicbor::Encode<()>,
+    question: &Question,
     within: Duration,
 ) -> Result<Bytes, swarm::PeerError> {
     let body = minicbor::to_vec(question).expect("writing to memory cannot fail");

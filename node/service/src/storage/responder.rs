@@ -120,7 +120,7 @@ impl Responder {
             None => refused("this node is shutting down"),
         };
         match question {
-            Question::Health => Some(Answer::Health(Box::new(self.own_report().await?.health))),
+            Question::Health => Some(self.own_report().await?.into_answer()),
             Question::Scrub(action) => Some(done(self.replicator.scrub(action).await)),
             Question::Repair(action, cap) => {
                 if let Some(cap) = cap {
@@ -164,6 +164,13 @@ impl Responder {
                         .map_or_else(|error| refused(&error.to_string()), Answer::Page),
                 )
             }
+            // `Services::answer_member` gives these to the parts that own their subjects.
+            Question::ListDisks
+            | Question::ChangeDisk { .. }
+            | Question::TryBackupFolder(_)
+            | Question::Discard(_)
+            | Question::EnterRound(..)
+            | Question::RenderThumbnail { .. } => None,
         }
     }
 

@@ -150,7 +150,7 @@ async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
         ));
     }
     let lines: Vec<_> = root.purge(purge_of(Target::Folder(folder("b/sub/")))).await.unwrap().collect().await;
-    assert_eq!(lines.last().unwrap().line, FolderLine::Total { done: 1, failed: 1 }, "{lines:?}");
+    assert_eq!(*lines.last().unwrap(), FolderLine::Total { done: 1, failed: 1 }, "{lines:?}");
     let mut sent = lines.iter().map(|line| serde_json::to_value(line).unwrap());
     assert!(sent.any(|line| line["type"] == "failed" && line["code"] == "locked"), "{lines:?}");
     put(&gateway, "b/sub/locked", "overwritten").await;

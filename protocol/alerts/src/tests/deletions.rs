@@ -5,23 +5,24 @@ use super::*;
 const DAY: u64 = 24 * 60;
 
 fn folder(name: &str, files: u64) -> AffectedFolder {
-    let mut folder = AffectedFolder::default();
-    folder.folder = name.to_owned();
-    folder.files = files;
-    folder.has_deleted = true;
-    folder.restore_to = "2026-03-01T12:00:00.5Z".parse().unwrap();
-    folder.undo_until = "2026-03-08T12:00:00.5Z".parse().unwrap();
-    folder
+    AffectedFolder {
+        folder: name.to_owned(),
+        files,
+        has_deleted: true,
+        restore_to: "2026-03-01T12:00:00.5Z".parse().unwrap(),
+        undo_until: "2026-03-08T12:00:00.5Z".parse().unwrap(),
+        ..AffectedFolder::default()
+    }
 }
 
 fn deletion(minute: u64) -> MassDeletion {
     let folders = vec![folder("photos/private/", 1_200)];
-    MassDeletion::new(
-        "root".parse().unwrap(),
-        "anna (laptop)".to_owned(),
-        UnixMillis(minute * 60_000),
+    MassDeletion {
+        key: "root".parse().unwrap(),
+        author: "anna (laptop)".to_owned(),
+        began_at: UnixMillis(minute * 60_000),
         folders,
-    )
+    }
 }
 
 #[test]

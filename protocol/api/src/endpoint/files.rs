@@ -177,7 +177,7 @@ endpoint! {
         #[error = BAD_LIMIT]
         pub limit: Option<usize>,
     }
-    Get "/v1/changes": Nothing => Json<api::ChangePage>,
+    Get "/v1/changes": Nothing => Json<api::Changes>,
     headers: &[SYNC_REPORT],
     response_headers: &[CONSISTENCY, SCOPE],
     success: "The current state of the changed names, and the next cursor.",

@@ -13,7 +13,7 @@ endpoint! {
 endpoint! {
     /// Adds an off-site backup.
     pub struct AddBackup;
-    Post "/v1/backups": Json<api::BackupSetup> => Json<api::BackupInfo>,
+    Post "/v1/backups": Json<api::NewBackup> => Json<api::BackupInfo>,
     max_json_bytes: 16 << 10,
     example: r#"{"name": "usb", "target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#,
     success: "The new backup.",
@@ -22,7 +22,7 @@ endpoint! {
 endpoint! {
     /// Changes the period, the excluded folders, the retention or the bandwidth limit of a backup.
     ///
-    /// A running task starts again with the new settings. Every member must run 0.4.0 or later.
+    /// A running task starts again with the new settings.
     #[derive(Default)]
     pub struct ChangeBackup {
         /// The backup's name.
@@ -138,7 +138,7 @@ endpoint! {
 endpoint! {
     /// Lists the alerts.
     pub struct ListAlerts;
-    Get "/v1/alerts": Nothing => Json<api::AlertList>,
+    Get "/v1/alerts": Nothing => Json<api::Alerts>,
     success: "The alerts and their states.",
 }
 

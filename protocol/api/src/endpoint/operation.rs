@@ -2,7 +2,6 @@
 
 /// The description of one operation.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Operation {
     /// The name of its struct, which is also its `operationId` in OpenAPI.
     pub id: &'static str,
@@ -119,7 +118,6 @@ pub enum Audience {
 
 /// A parameter of a path or a query.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Parameter {
     /// The name of the parameter and of its field.
     pub name: &'static str,

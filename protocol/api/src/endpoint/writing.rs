@@ -1,6 +1,5 @@
 //! Operations that copy, move and compose files, change folders, and upload in parts or pages.
 
-use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,19 +9,17 @@ use super::{Json, Lines, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
 
 /// What to copy, and where to.
+// Clients that are generated from the OpenAPI document know the body of a copy by this name.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CopyBody {
-    /// The source and the target.
+    /// The whole body.
     #[serde(flatten)]
     pub request: api::CopyRequest,
-    /// With `cid`: the attributes of the copy.
-    #[serde(skip_serializing_if = "Attributes::is_empty", default)]
-    pub attributes: Attributes,
 }
 
 impl From<api::CopyRequest> for CopyBody {
     fn from(request: api::CopyRequest) -> Self {
-        Self { request, attributes: Attributes::default() }
+        Self { request }
     }
 }
 

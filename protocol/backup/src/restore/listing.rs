@@ -84,11 +84,10 @@ fn entry_in(folder: &str, file: &File) -> Option<BackupFolderEntry> {
     let segment = file.name.as_str().strip_prefix(folder)?.split_inclusive('/').next()?;
     let name: Name = format!("{folder}{segment}").parse().ok()?;
     if name.is_folder() {
-        return Some(BackupFolderEntry::new(name, 0));
+        return Some(BackupFolderEntry { name, size: 0, modified: None });
     }
-    let mut entry = BackupFolderEntry::new(name, file.size);
-    entry.modified = FileMeta::of(&file.attributes).mtime.map(|time| time.to_string());
-    Some(entry)
+    let modified = FileMeta::of(&file.attributes).mtime.map(|time| time.to_string());
+    Some(BackupFolderEntry { name, size: file.size, modified })
 }
 
 fn closest<'a>(typed: &str, entries: &'a [BackupFolderEntry]) -> Option<&'a str> {

@@ -151,10 +151,8 @@ fn a_backup_whose_runs_have_all_failed_is_pruned_daily() {
 
 #[test]
 fn a_change_keeps_the_other_settings_and_restarts_the_running_task() {
-    let mut yearly = BackupChange::default();
-    yearly.keep_yearly = Some(5);
-    let mut hourly = BackupChange::default();
-    hourly.every_secs = Some(3600);
+    let yearly = BackupChange { keep_yearly: Some(5), ..BackupChange::default() };
+    let hourly = BackupChange { every_secs: Some(3600), ..BackupChange::default() };
     let pruning = State::default().claim(0, lease(1, Prune, 0)).unwrap().request(Check);
     let outdated = pruning.revision;
 

@@ -84,10 +84,12 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
     let machines = Machines::new(&facts, &health);
     machines.reword_absences(&mut health);
 
-    let mut summary = Summary::default();
-    summary.files = files::answer(&facts, &machines, &health);
-    summary.saving = saving::answer(&facts, &machines, &health);
-    summary.room = room::answer(&facts, &machines);
+    let mut summary = Summary {
+        files: files::answer(&facts, &machines, &health),
+        saving: saving::answer(&facts, &machines, &health),
+        room: room::answer(&facts, &machines),
+        ..Summary::default()
+    };
     summary.tone = summary.files.tone.max(summary.saving.tone).max(summary.room.tone);
     for (index, problem) in health.problems.iter().enumerate() {
         if problem.needs_attention() && !is_covered(problem, &machines, &health) {
@@ -98,7 +100,7 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
     summary.remedies = remedies::list(&facts, &machines, &health);
     summary.machines = machines.all;
     summary.headline = headline(&summary).to_owned();
-    SummaryReport::new(summary, health)
+    SummaryReport { summary, health }
 }
 
 /// Whether the answers already say what a problem means for the owner.

@@ -53,7 +53,7 @@ impl Seed {
         let secret = Secret::new_stack(self.0).to_base32();
         let account = utf8_percent_encode(user.as_str(), NON_ALPHANUMERIC);
         let uri = format!("otpauth://totp/KeplerFS:{account}?secret={secret}&issuer=KeplerFS");
-        SecondFactorSeed::new(secret, uri)
+        SecondFactorSeed { secret, uri }
     }
 
     pub fn evidence(&self, typed: &str, now: UnixMillis) -> CodeEvidence {

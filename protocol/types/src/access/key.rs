@@ -44,6 +44,7 @@ pub(super) const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "reco
 /// What a key is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum KeyKind {
     /// An access key for a device or program.
     #[default]

@@ -89,15 +89,12 @@ fn secrets_that_were_configured_later_are_not_overridden() {
 }
 
 #[test]
-fn the_request_and_the_file_keep_their_bytes_and_print_no_secret() {
-    let requests = ROUNDS.map(|round| RoundRequest::Enter(plan("first", OWNER), round));
+fn the_file_keeps_its_bytes_and_no_secret_is_printed() {
+    let plan = plan("first", OWNER);
     let member = enter(&started(None), "first", Round::Accept);
-    let printed = format!("{requests:?} {member:?}");
+    let printed = format!("{plan:?} {member:?}");
     assert!(!printed.contains("-key") && !printed.contains("-token"), "{printed}");
 
-    let write = |request: &RoundRequest| minicbor::to_vec(request).unwrap();
-    let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
-    vectors::hold(MESSAGES, "lock-out.request", &requests, |_| "Enter".to_owned(), write, read);
     let write = |state: &LockOutState| minicbor::to_vec(state).unwrap();
     let states = [member.saved.unwrap()];
     vectors::hold(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use kepler_protocol::api::ChangePage;
+use kepler_protocol::api::Changes;
 use kepler_protocol::name::Name;
 use kepler_sync::Moves;
 
@@ -38,7 +38,7 @@ pub(super) fn forget_shared_folders(state: &State) -> Result<()> {
 }
 
 /// The rename of the synchronized folder itself, if a page shows one.
-pub(super) fn own_rename(state: &State, prefix: &str, page: &ChangePage) -> Result<Option<FolderRenamed>> {
+pub(super) fn own_rename(state: &State, prefix: &str, page: &Changes) -> Result<Option<FolderRenamed>> {
     let renames = shared_renames(state, page)?.into_iter();
     let around = renames.filter(|(from, _)| prefix.starts_with(from.as_str()));
     Ok(around.max().map(|(from, to)| FolderRenamed {
@@ -48,7 +48,7 @@ pub(super) fn own_rename(state: &State, prefix: &str, page: &ChangePage) -> Resu
 }
 
 /// The paths of the folders that a running move or delete is changing.
-pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = String> {
+pub(super) fn running(prefix: &str, page: &Changes) -> impl Iterator<Item = String> {
     page.moving.iter().filter_map(move |folder| folder.strip_prefix(prefix)).map(str::to_owned)
 }
 
@@ -57,7 +57,7 @@ pub(super) fn note(
     state: &State,
     prefix: &str,
     scope: &Scope,
-    page: &ChangePage,
+    page: &Changes,
     rules: RuleFollower<'_>,
 ) -> Result<()> {
     let mut moves = load(state)?;
@@ -74,7 +74,7 @@ pub(super) fn note(
         }
     }
     // These names are the present ones, which no earlier move may redirect. A node of an earlier release sends none.
-    if !page.names.more && !page.shared_folders.is_empty() {
+    if !page.more && !page.shared_folders.is_empty() {
         let renames = shared_renames(state, page)?;
         let renames: Vec<_> = renames.iter().filter_map(|(from, to)| paths(prefix, from, to)).collect();
         renames.iter().try_for_each(|(from, to)| rules.follow_stored(from, to, true))?;
@@ -84,7 +84,7 @@ pub(super) fn note(
         let mut shares = granted_shares(known, prefix, scope);
         shares.extend(page.shared_folders.clone());
         state.set(SHARED_FOLDERS, &shares)?;
-    } else if !page.names.more && known_shares(state)?.is_none() {
+    } else if !page.more && known_shares(state)?.is_none() {
         state.set(SHARED_FOLDERS, &page.shared_folders)?;
     }
     save(state, &moves)
@@ -103,7 +103,7 @@ fn granted_shares(mut known: BTreeMap<String, Name>, prefix: &str, scope: &Scope
 }
 
 /// No folder is new to a first sync. Its user may want the merge, so the planner [asks](kepler_sync::namesakes).
-fn note_new_shares(state: &State, prefix: &str, page: &ChangePage, moves: &mut Moves) -> Result<()> {
+fn note_new_shares(state: &State, prefix: &str, page: &Changes, moves: &mut Moves) -> Result<()> {
     let Some(known) = known_shares(state)? else { return Ok(()) };
     let new = page.shared_folders.iter().filter(|(id, _)| !known.contains_key(*id));
     let paths: BTreeSet<&str> = new.filter_map(|(_, name)| name.as_str().strip_prefix(prefix)).collect();
@@ -138,7 +138,7 @@ fn note_shared_renames(
 }
 
 /// The old and the new names of the shared folders that were renamed since the last page.
-fn shared_renames(state: &State, page: &ChangePage) -> Result<Vec<(Name, Name)>> {
+fn shared_renames(state: &State, page: &Changes) -> Result<Vec<(Name, Name)>> {
     let known = known_shares(state)?.unwrap_or_default();
     let names = known.into_iter().filter_map(|(id, old)| Some((old, page.shared_folders.get(&id)?.clone())));
     Ok(names.filter(|(old, new)| old != new).collect())

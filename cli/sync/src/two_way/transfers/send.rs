@@ -257,10 +257,8 @@ impl Sender<'_> {
         Ok(CopyRequest {
             from: Some(self.config.name(from)?),
             version: Some(version.to_owned()),
-            cid: None,
-            content_type: None,
-            to: self.config.name(to)?,
             durability: self.config.durability,
+            ..CopyRequest::new(self.config.name(to)?)
         })
     }
 

@@ -107,11 +107,11 @@ async fn send(client: &Client, durability: Durability, mut files: Vec<QueuedFile
         Err(error) => return fail(client, files, &error),
     };
     for (file, outcome) in files.into_iter().zip(outcomes) {
-        let result = match outcome {
-            FileOutcome::Stored(receipt) => Ok(*receipt),
+        let result = match outcome.into_result() {
+            Ok(receipt) => Ok(receipt),
             // Writes in progress can count twice against a quota, so the file may still fit.
-            FileOutcome::Failed(problem) if problem.kind == "quota-exceeded" => continue,
-            FileOutcome::Failed(problem) => Err(Failure::Problem(problem)),
+            Err(problem) if problem.kind == "quota-exceeded" => continue,
+            Err(problem) => Err(Failure::Problem(problem)),
         };
         if result.as_ref().is_err_and(|failure| failure.can_repeat(true)) {
             client.nodes.pass_over(node);

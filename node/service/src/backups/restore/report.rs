@@ -5,9 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{Stream, stream};
-use kepler_api::{
-    BackupRestoreAction, BackupRestoreEvent, BackupRestorePlan, BackupRestored, CodedLine, SkippedFile,
-};
+use kepler_api::{BackupRestoreAction, BackupRestoreEvent, BackupRestorePlan, BackupRestored};
 use kepler_backup::io::Result;
 use kepler_offsite::Progress;
 use kepler_types::name::Name;
@@ -23,15 +21,13 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 pub struct Report {
     pub total: BackupRestored,
     lists_changes: bool,
-    lines: mpsc::Sender<CodedLine<BackupRestoreEvent>>,
+    lines: mpsc::Sender<BackupRestoreEvent>,
     progress: Arc<Progress>,
 }
 
 impl Report {
     /// A report and its lines. Progress fills the pauses between the others.
-    pub fn new(
-        lists_changes: bool,
-    ) -> (Self, impl Stream<Item = CodedLine<BackupRestoreEvent>> + Send + Sync) {
+    pub fn new(lists_changes: bool) -> (Self, impl Stream<Item = BackupRestoreEvent> + Send + Sync) {
         let (lines, receiver) = mpsc::channel(MAX_LINES);
         let report =
             Self { total: BackupRestored::default(), lists_changes, lines, progress: Arc::default() };
@@ -41,8 +37,7 @@ impl Report {
                 Err(_) => BackupRestoreEvent::Progress {
                     done: progress.done.load(Ordering::Relaxed),
                     total: progress.total.load(Ordering::Relaxed),
-                }
-                .into(),
+                },
             };
             Some((line, (receiver, progress)))
         });
@@ -84,16 +79,20 @@ impl Report {
 
     pub async fn fail(&mut self, name: impl ToString, problem: impl ToString) {
         self.total.failed += 1;
-        let file = SkippedFile { name: name.to_string(), problem: problem.to_string() };
-        self.send(BackupRestoreEvent::Failed(file)).await;
+        self.send(BackupRestoreEvent::Failed {
+            name: name.to_string(),
+            problem: problem.to_string(),
+            code: None,
+        })
+        .await;
     }
 
     /// A file has other content now, and stays as it is.
     pub async fn kept(&mut self, name: &Name) {
         self.total.failed += 1;
         let problem = "another file has this name, and was kept: see --replace and --to".to_owned();
-        let line = BackupRestoreEvent::Failed(SkippedFile { name: name.to_string(), problem });
-        self.send(CodedLine::new(line, Some("exists"))).await;
+        let code = Some("exists".to_owned());
+        self.send(BackupRestoreEvent::Failed { name: name.to_string(), problem, code }).await;
     }
 
     pub async fn finish(&self, result: Result<()>) {
@@ -104,8 +103,8 @@ impl Report {
         self.send(last).await;
     }
 
-    async fn send(&self, line: impl Into<CodedLine<BackupRestoreEvent>>) {
+    async fn send(&self, line: BackupRestoreEvent) {
         // If the client has gone, the restore is about to be dropped.
-        let _ = self.lines.send(line.into()).await;
+        let _ = self.lines.send(line).await;
     }
 }

@@ -1,11 +1,11 @@
 //! Has another member render a thumbnail for which this machine lacks the decoder or the sandbox.
 //!
-//! The request shares `/kepler/operations/1` with [`kepler_api::wire`], and so uses another index. The asking node has checked
-//! the client's permission. The other member reads the file itself, and never passes the request on.
+//! The asking node has checked the client's permission. The other member reads the file itself, and never passes the request on.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_api::wire::{Question, ThumbnailAnswer};
 use kepler_media::{NoThumbnail, RenderResult, ThumbnailSize};
 use kepler_net::swarm::{self, PeerError, Refusal};
 use kepler_replication::Handles;
@@ -15,8 +15,6 @@ use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::{Dot, Version};
 use kepler_types::view::{Member, View};
-use minicbor::bytes::ByteVec;
-use minicbor::{Decode, Encode};
 use tokio::sync::watch;
 use tracing::debug;
 
@@ -29,35 +27,6 @@ const MAX_ASKED: usize = 8;
 
 /// A member that is still rendering says after 30 s that it is busy. It goes on, and caches the result for the next request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(35);
-
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-enum ThumbnailRequest {
-    #[n(100)]
-    Render {
-        #[n(0)]
-        name: Name,
-        #[n(1)]
-        version: Dot,
-        #[n(2)]
-        is_large: bool,
-    },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-enum ThumbnailAnswer {
-    #[n(0)]
-    Jpeg(#[n(0)] ByteVec),
-    /// The member lacks the decoder too, or cannot read the file.
-    #[n(1)]
-    Unable,
-    #[n(2)]
-    Busy,
-    /// No member would do better with this file.
-    #[n(3)]
-    Undecodable,
-    #[n(4)]
-    TooLarge,
-}
 
 /// The asking side.
 pub(super) struct RemoteRenderers {
@@ -91,9 +60,10 @@ impl RemoteRenderers {
         size: ThumbnailSize,
     ) -> Result<Option<RenderResult>, ThumbnailError> {
         let is_large = size == ThumbnailSize::Large;
-        let request = ThumbnailRequest::Render { name: version.name.clone(), version: version.dot, is_large };
+        let question =
+            Question::RenderThumbnail { name: version.name.clone(), version: version.dot, is_large };
         for peer in nodes {
-            let answer = match send_question(&self.swarm, peer, request.clone(), ANSWER_WITHIN).await {
+            let answer = match send_question(&self.swarm, peer, &question, ANSWER_WITHIN).await {
                 Ok(answer) => minicbor::decode(&answer).unwrap_or(ThumbnailAnswer::Unable),
                 Err(PeerError::Refused(Refusal::Busy)) => ThumbnailAnswer::Busy,
                 Err(error) => {
@@ -113,15 +83,20 @@ impl RemoteRenderers {
     }
 }
 
-/// The encoded answer to another member's call, or `None` if that is no request for a thumbnail.
-pub(crate) async fn answer(files: &Files, thumbnails: &Thumbnails, call: &[u8]) -> Option<Vec<u8>> {
-    let ThumbnailRequest::Render { name, version, is_large } = minicbor::decode(call).ok()?;
+/// Renders a thumbnail for another member.
+pub(crate) async fn answer(
+    files: &Files,
+    thumbnails: &Thumbnails,
+    name: &Name,
+    version: Dot,
+    is_large: bool,
+) -> ThumbnailAnswer {
     let size = if is_large { ThumbnailSize::Large } else { ThumbnailSize::Small };
-    let rendered = match files.open(&name, Some(version)).await {
+    let rendered = match files.open(name, Some(version)).await {
         Ok(file) => thumbnails.find_or_render_locally(&file, size, NICE).await,
         Err(error) => Err(error.into()),
     };
-    let answer = match rendered {
+    match rendered {
         Ok((jpeg, outcome)) => {
             thumbnails.count(outcome);
             ThumbnailAnswer::Jpeg(jpeg.into())
@@ -139,33 +114,5 @@ pub(crate) async fn answer(files: &Files, thumbnails: &Thumbnails, call: &[u8]) 
             debug!(%error, "could not read a file for a peer's thumbnail");
             ThumbnailAnswer::Unable
         }
-    };
-    Some(minicbor::to_vec(answer).expect("writing to memory cannot fail"))
-}
-
-#[cfg(test)]
-mod tests {
-    use kepler_api::wire::Question;
-    use kepler_testkit::vectors::{self, MESSAGES};
-
-    use super::*;
-
-    fn hold<T: Encode<()> + for<'b> Decode<'b, ()> + std::fmt::Debug + PartialEq>(
-        place: &str,
-        examples: &[T],
-    ) {
-        let write = |message: &T| minicbor::to_vec(message).unwrap();
-        let kind = |message: &T| format!("{message:?}");
-        vectors::hold(MESSAGES, place, examples, kind, write, |bytes| minicbor::decode(bytes).ok());
-    }
-
-    #[test]
-    fn the_messages_keep_their_bytes_and_are_not_taken_for_others() {
-        use ThumbnailAnswer::{Busy, Jpeg, TooLarge, Unable, Undecodable};
-        let version = "a.0000000000000001.1".parse().unwrap();
-        let request = ThumbnailRequest::Render { name: "a".parse().unwrap(), version, is_large: true };
-        assert!(minicbor::decode::<Question>(&minicbor::to_vec(&request).unwrap()).is_err());
-        hold("thumbnail.request", &[request]);
-        hold("thumbnail.answer", &[Jpeg(vec![0xff].into()), Unable, Busy, Undecodable, TooLarge]);
     }
 }

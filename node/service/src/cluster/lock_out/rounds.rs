@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use kepler_base::config::SecurityConfig;
 use kepler_members::wire::seal::MAX_KEYS;
 use kepler_store::replace_file;
-use kepler_types::lock_out::{LockOutState, MemberSecrets, Round, RoundRefusal, RoundRequest};
+use kepler_types::lock_out::{LockOutState, MemberSecrets, RotationPlan, Round, RoundRefusal};
 use tokio::sync::{Mutex, Notify, watch};
 use tracing::warn;
 
@@ -63,8 +63,12 @@ impl LockOutRounds {
     }
 
     /// Answers the coordinator with the identity key `sender`.
-    pub fn answer(&self, sender: [u8; 32], request: RoundRequest) -> BoxFuture<'_, Result<(), RoundRefusal>> {
-        let RoundRequest::Enter(plan, round) = request;
+    pub(crate) fn answer(
+        &self,
+        sender: [u8; 32],
+        plan: RotationPlan,
+        round: Round,
+    ) -> BoxFuture<'_, Result<(), RoundRefusal>> {
         Box::pin(async move {
             let _turn = self.turn.lock().await;
             let loaded = self.loaded.borrow().clone();

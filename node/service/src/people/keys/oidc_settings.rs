@@ -55,7 +55,7 @@ impl OidcSettings {
                 && connection.is_valid(&provider, &user)
             {
                 let Connection { subject, connected_at, .. } = connection;
-                status.connections.push(api::OidcConnection::new(user.name, subject, connected_at));
+                status.connections.push(api::OidcConnection { user: user.name, subject, connected_at });
             }
         }
         status.issuer = Some(provider.issuer);

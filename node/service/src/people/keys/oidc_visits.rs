@@ -184,7 +184,7 @@ impl OidcVisits {
         let asks_again = ticket.connector.is_some();
         let url = discovered.authorization_url(authorization(provider, &ticket), asks_again);
         let sealed = crypto::seal(&self.ticket_key().await?, &to_cbor(&ticket)).map_err(WriteError::Store)?;
-        Ok(api::OidcDeparture::new(url, hex::encode(sealed)))
+        Ok(api::OidcDeparture { authorization_url: url, ticket: hex::encode(sealed) })
     }
 
     /// Checks a return, and asks the provider whose it is.

@@ -63,8 +63,11 @@ impl SecondFactors {
     ) -> Result<Option<api::SecondFactorInfo>, ReadError> {
         let stored = self.records.get_acknowledged::<SecondFactorRecord>(id).await?;
         let factor = stored.and_then(|stored| stored.value.0);
-        Ok(factor
-            .map(|factor| api::SecondFactorInfo::new(name, factor.created_at, factor.recovery_hashes.len())))
+        Ok(factor.map(|factor| api::SecondFactorInfo {
+            user: name,
+            created_at: factor.created_at,
+            recovery_codes_left: factor.recovery_hashes.len(),
+        }))
     }
 
     pub(crate) async fn was_removed_by_reset(&self, user: &KeyId) -> Result<bool, ReadError> {
@@ -103,7 +106,7 @@ impl SecondFactors {
         };
         self.procedures.change(user.id, enable).await?.ok_or(SecondFactorError::AlreadyOn)?;
         info!(user = %name, "turned a second factor on");
-        Ok(api::RecoveryCodes::new(codes))
+        Ok(api::RecoveryCodes { codes })
     }
 
     pub(crate) async fn disable_second_factor(

@@ -18,7 +18,7 @@ const BLOCK_BYTES: u64 = 4 << 10;
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> SavingAnswer {
     if hosts::is_cut_off(&health.nodes) {
         let text = format!("Saving does not work, because the clock of {} is not set.", facts.me);
-        return SavingAnswer::new(Stopped, SummaryTone::Bad, text);
+        return SavingAnswer { state: Stopped, tone: SummaryTone::Bad, text };
     }
     let (state, verdict) = match facts.roster {
         Some(_) if machines.is_isolated && facts.view.fitness(&facts.me).is_unfit() => {
@@ -40,7 +40,7 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         sentences.push(format!("{} cannot write to disk.", named(&machines.unwritable)));
     }
     sentences.push(verdict.to_owned());
-    SavingAnswer::new(state, tone, sentences.join(" "))
+    SavingAnswer { state, tone, text: sentences.join(" ") }
 }
 
 fn verdict(

@@ -3,22 +3,10 @@
 use std::collections::BTreeSet;
 
 use kepler_api::MAX_LISTED;
+pub use kepler_api::wire::FillStage;
 use kepler_types::chunk::ChunkId;
-use minicbor::{Decode, Encode};
 
 use crate::replicator::rules::Databases;
-
-/// How far a member that is not filled yet has checked its chunks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum FillStage {
-    /// It may lack chunks, and reports those that only the absent members have.
-    #[n(0)]
-    Receiving,
-    /// It has yet to search without the absent members.
-    #[n(1)]
-    Searching,
-}
 
 /// What a node stores of its last complete search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

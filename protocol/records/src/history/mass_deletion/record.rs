@@ -124,7 +124,12 @@ impl CallerDeletions {
                 deletion.parts.iter().filter(is_shown).map(FolderPart::info).collect();
             folders.sort_by_key(|folder| Reverse(folder.files));
             if !folders.is_empty() {
-                listed.push(MassDeletion::new(caller.clone(), self.author.clone(), deletion.began, folders));
+                listed.push(MassDeletion {
+                    key: caller.clone(),
+                    author: self.author.clone(),
+                    began_at: deletion.began,
+                    folders,
+                });
             }
         }
         listed
@@ -210,14 +215,14 @@ impl Deletion {
 
 impl FolderPart {
     fn info(&self) -> AffectedFolder {
-        let mut info = AffectedFolder::default();
-        info.folder = if self.folder.is_empty() { "/".to_owned() } else { self.folder.clone() };
-        info.files = self.files;
-        info.has_deleted = self.has_deleted;
-        info.has_overwritten = self.has_overwritten;
-        info.restore_to = self.restore_to;
-        info.undo_until = self.undo_until;
-        info
+        AffectedFolder {
+            folder: if self.folder.is_empty() { "/".to_owned() } else { self.folder.clone() },
+            files: self.files,
+            has_deleted: self.has_deleted,
+            has_overwritten: self.has_overwritten,
+            restore_to: self.restore_to,
+            undo_until: self.undo_until,
+        }
     }
 }
 

@@ -71,5 +71,5 @@ impl Secrets {
 }
 
 fn pin_of(certificate: &Certificate) -> LoginCertificate {
-    LoginCertificate::new(hex::encode(certificate.der()))
+    LoginCertificate { public_key: hex::encode(certificate.der()) }
 }
