@@ -1,11 +1,10 @@
-//! What earlier programs wrote is read, and they work beside the newest.
+//! What earlier programs wrote is read, and the latest release works beside the newest program.
 
 mod coded_cluster;
-mod conflicts;
 mod races;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,15 +12,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use kepler_protocol::{api, level};
 use kepler_tests::cluster::{Cluster, client, random_bytes};
-use kepler_tests::repository::{program_of, sh};
+use kepler_tests::repository::{latest_release, sh};
 use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
-
-/// The last program without a level, which is what a cluster is upgraded from.
-const PREVIOUS: &str = "0dc0999";
-
-/// 0.5.0
-const LATEST_RELEASE: &str = "bbb02205";
 
 /// The files in each recorded data directory, with their sizes. tests/vectors/README.md says what else is in it.
 const RECORDED: [(&str, usize); 5] = [
@@ -126,24 +119,9 @@ async fn load(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the previous program"]
-async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Result<()> {
-    upgrade_under_load(program_of(PREVIOUS, "KEPLER_PREVIOUS")?).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds release 0.2.0"]
-async fn a_cluster_of_0_2_0_is_upgraded_under_load() -> Result<()> {
-    upgrade_under_load(program_of("17f96db2", "KEPLER_0_2_0")?).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the latest release"]
-async fn a_cluster_of_the_latest_release_is_upgraded_under_load() -> Result<()> {
-    upgrade_under_load(program_of(LATEST_RELEASE, "KEPLER_LATEST_RELEASE")?).await
-}
-
-async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
+async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Result<()> {
+    let previous = latest_release()?;
     let mut cluster = Cluster::start(0).await?;
     for _ in 0..3 {
         let node = cluster.prepare()?;
@@ -168,7 +146,7 @@ async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
         node.program = kepler_tests::cluster::binary("kepler-node");
         node.start()?;
         cluster.settle().await?;
-        // An upgraded node moves a file whether or not the others know atomic moves.
+        // Replicas of both releases take part in a move.
         let node = &cluster.nodes[index];
         node.put("from", "moved").await?;
         let request = node.client().post(format!("{}/v1/move", node.url())).header("Kepler-Client", "test");

@@ -1,15 +1,13 @@
-//! Share links and sign-in codes across nodes, interfaces and releases.
+//! Share links and sign-in codes across nodes and interfaces.
 
 use std::io::Write as _;
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, client, client_with};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, client, client_with};
 use kepler_tests::command::user;
-use kepler_tests::repository::program_of;
 use kepler_tests::signed::{self, Key};
-use kepler_tests::waits::eventually;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
@@ -94,44 +92,5 @@ async fn links_and_codes_work_alike_on_every_node() -> Result<()> {
     ensure!(answers.len() == 1, "the code signed {} devices in", answers.len());
     let phone = client_with(Some(&field(answers.remove(0), "token").await?));
     phone.get(c.file_url("bucket/old/cat")).send().await?.error_for_status()?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the previous release"]
-async fn links_work_during_an_upgrade_and_end_with_their_files_afterwards() -> Result<()> {
-    let previous = program_of("d29133a", "KEPLER_BEFORE_TYPED_RECORDS")?;
-    let mut cluster = Cluster::start_with(0, &SECRETS).await?;
-    for _ in 0..3 {
-        let node = cluster.prepare()?;
-        node.program.clone_from(&previous);
-        node.start()?;
-    }
-    cluster.settle().await?;
-    cluster.nodes[0].put("d/a", "first").await?;
-    let mut links = vec![share(&cluster.nodes[0], "d/a").await?, share(&cluster.nodes[0], "d/").await?];
-    for index in 0..3 {
-        cluster.nodes[index].kill();
-        cluster.nodes[index].program = binary("kepler-node");
-        cluster.nodes[index].start()?;
-        cluster.settle().await?;
-        links.push(share(&cluster.nodes[0], "d/a").await?);
-        for node in &cluster.nodes {
-            node.put("d/a", "saved").await?;
-        }
-        for link in &links {
-            ensure!(reads(&cluster, link, "d/a").await?, "{} ended with {} new nodes", link.id, index + 1);
-        }
-        let new = json!({ "kind": "link", "password": "x", "grants": [{ "right": "read", "on": "d/" }] });
-        let locked = key_of(&post(&cluster.nodes[0], "keys", new).await?.json().await?)?;
-        ensure!(!reads(&cluster, &locked, "d/a").await?, "a link opened without its password");
-    }
-    let node = &cluster.nodes[1];
-    eventually("the folder's link is bound", async || node.get("d/").await.is_ok()).await?;
-    post(node, "folders/move", json!({ "from": "d/", "to": "e/" })).await?.bytes().await?;
-    node.put("d/a", "private").await?;
-    for link in &links {
-        ensure!(!reads(&cluster, link, "d/a").await?, "{} outlived its file", link.id);
-    }
     Ok(())
 }

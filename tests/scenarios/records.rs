@@ -1,16 +1,13 @@
-//! Locks, folder jobs and the other records on real nodes, also beside the previous release.
+//! Locks, folder jobs and the other records on real nodes, also beside the latest release.
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::{CreatedKey, Receipt, Upload};
 use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary};
-use kepler_tests::repository::program_of;
+use kepler_tests::repository::latest_release;
 use kepler_tests::waits::eventually;
 use reqwest::{Method, Response, StatusCode};
 use tokio::process::Command;
-
-/// The last release with a hand-written store for each kind of record.
-const BEFORE_TYPED_RECORDS: &str = "d29133a";
 
 const EXCLUSIVE: &str =
     "<lockinfo xmlns='DAV:'><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>";
@@ -240,9 +237,9 @@ async fn interrupt_move(cluster: &mut Cluster, victim: usize, from: &str, to: &s
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds the previous release"]
+#[ignore = "builds the latest release"]
 async fn records_work_across_releases_while_a_cluster_is_upgraded() -> Result<()> {
-    let previous = program_of(BEFORE_TYPED_RECORDS, "KEPLER_BEFORE_TYPED_RECORDS")?;
+    let previous = latest_release()?;
     let mut cluster =
         Cluster::start_with(0, &[("API_TOKEN", API_TOKEN), ("CLUSTER_KEY", CLUSTER_KEY)]).await?;
     for _ in 0..3 {
@@ -259,7 +256,6 @@ async fn records_work_across_releases_while_a_cluster_is_upgraded() -> Result<()
     };
     let (early, late) =
         (Stored::write(&cluster.nodes[0], "early").await?, Stored::write(&cluster.nodes[0], "late").await?);
-    merge_with_the_cli(&cluster.nodes[0]).await?;
 
     // One new node beside two old ones: each release uses the other's records and finishes its job.
     upgrade(&mut cluster, 0).await?;
@@ -267,17 +263,6 @@ async fn records_work_across_releases_while_a_cluster_is_upgraded() -> Result<()
     for (stored, node) in [(&early, 0), (&early, 1), (&mixed, 2), (&mixed, 0)] {
         stored.check(&cluster.nodes[node]).await?;
     }
-    merge_with_the_cli(&cluster.nodes[0]).await?;
-    expect(
-        &cluster.nodes[0],
-        "MOVE /dav/to/",
-        &[("destination", "/dav/mixed/"), ("overwrite", "F")],
-        "",
-        412,
-    )
-    .await?;
-    cluster.nodes[0].put("other/file", "x").await?;
-    expect(&cluster.nodes[0], "MOVE /dav/other/", &[("destination", "/dav/to/")], "", 409).await?;
     interrupt_move(&mut cluster, 0, "a/", "b/").await?;
     upgrade(&mut cluster, 0).await?;
     upgrade(&mut cluster, 1).await?;

@@ -1,15 +1,13 @@
-//! Conditional writes race through all nodes while they are upgraded. The two releases keep their reservations differently.
+//! Conditional writes race through all nodes while they are upgraded.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::join_all;
 use kepler_tests::cluster::{Cluster, Node, binary};
-use kepler_tests::repository::program_of;
+use kepler_tests::repository::latest_release;
 use reqwest::header::{ETAG, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use tokio::sync::watch;
-
-use super::LATEST_RELEASE;
 
 /// How many races must have a winner in each state of the cluster.
 const RACES: usize = 100;
@@ -68,8 +66,8 @@ async fn upgrade(cluster: &mut Cluster, mut won: watch::Receiver<usize>) -> Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the latest release"]
-async fn no_race_has_two_winners_during_an_upgrade() -> Result<()> {
-    let previous = program_of(LATEST_RELEASE, "KEPLER_LATEST_RELEASE")?;
+async fn no_race_has_two_winners_while_a_cluster_is_upgraded() -> Result<()> {
+    let previous = latest_release()?;
     let mut cluster = Cluster::start(0).await?;
     for _ in 0..3 {
         let node = cluster.prepare()?;

@@ -214,10 +214,6 @@ impl Node {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        if self.program != binary("kepler-node") {
-            // An earlier program said so of every stop under load.
-            return Ok(());
-        }
         let log = self.log();
         let failure = log.get(told_before..).and_then(|log| log.lines().find(|line| line.contains("ERROR")));
         ensure!(failure.is_none(), "{} did not end in order: {}", self.id, failure.unwrap_or_default());
@@ -495,7 +491,6 @@ impl Cluster {
             }
             let mut rosters = BTreeSet::new();
             for node in &running {
-                // The oldest programs of the upgrade tests lack fields of `api::Cluster`.
                 let Ok(seen) = node.json::<serde_json::Value>("/v1/cluster").await else { return false };
                 let members = seen["members"].as_array().into_iter().flatten();
                 let alive = members.filter(|member| member["status"] == "alive");

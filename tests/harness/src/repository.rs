@@ -1,4 +1,4 @@
-//! The pages of the manual, and the programs of earlier commits.
+//! The pages of the manual, and the program of the latest release.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -47,11 +47,15 @@ pub fn runnable_blocks(page: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The node of an earlier release: the program that `variable` names, or one built from `commit`.
-pub fn program_of(commit: &str, variable: &str) -> Result<PathBuf> {
-    if let Some(program) = std::env::var_os(variable) {
+/// The node of the latest release: the program that `KEPLER_LATEST_RELEASE` names, or one built from its commit.
+pub fn latest_release() -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os("KEPLER_LATEST_RELEASE") {
         return Ok(program.into());
     }
+    let releases = read("tests/vectors/releases.txt")?;
+    let lines = releases.lines().filter(|line| !line.starts_with('#'));
+    let mut commits = lines.filter_map(|line| line.split_whitespace().nth(4));
+    let commit = commits.rfind(|commit| *commit != "-").context("releases.txt names no commit")?;
     let root = root();
     let folder = root.join("target/previous").join(commit);
     let (root, at) = (root.display(), folder.display());

@@ -8,7 +8,7 @@ version=$(kepler-node --version | sed -E 's/.* |\+.*//g')
 [ "$(awk '/^[0-9]/ { print $1 }' "$releases" | sort | uniq --all-repeated | xargs)" = '0.2.0 0.2.0' ] ||
   fail 'releases.txt gives a version a second line. Raise the version in Cargo.toml instead'
 
-# packaging/release builds the previous release from its commit.
+# packaging/release and the upgrade tests build the previous release from its commit.
 unnamed=$(awk -v version="$version" '/^[0-9]/ && $1 != version && $5 !~ /^[0-9a-f]+$/ { print $1 }' "$releases")
 [ -z "$unnamed" ] || fail "releases.txt lacks the commit of release $unnamed. Write it into the last column"
 
