@@ -1,7 +1,7 @@
 #!/bin/bash
 # Records the data of a release as a test fixture. README.md describes each kind.
 #
-#   record.sh node|cluster|unequal|outage|removal|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
+#   record.sh node|cluster|unequal|outage|removal|unfinished|family|restored|folder FOLDER_WITH_THE_RELEASE ARCHIVE
 set -eu
 
 # The nodes and the firewall rule get namespaces of their own, which needs root.
@@ -75,9 +75,14 @@ s3_put() {
     echo "$3 $id" >>version-ids.txt
 }
 
-has_members() { curl -fsS "$KEPLER_URL/v1/cluster" | jq -e ".roster.members | length == $1"; }
+has_members() { curl -fsS ${KEPLER_TOKEN:+--oauth2-bearer "$KEPLER_TOKEN"} "$KEPLER_URL/v1/cluster" | jq -e ".roster.members | length == $1"; }
 
 has_conflict() { kepler ls --json | jq -e '.files[] | select(.conflicts == 1)'; }
+
+# partition PORTS: no packet goes to or from these ports, until `heal`.
+partition() { nft "table ip cut { chain input { type filter hook input priority 0; th dport $1 drop; th sport $1 drop; }; }"; }
+
+heal() { nft delete table ip cut; }
 
 pack() { tar --sparse --sort=name --owner=0 --group=0 --numeric-owner --exclude=ballast -c "$@" | gzip -9n >"$archive"; }
 
@@ -94,10 +99,10 @@ record_node() {
     # Each of two members writes the file while they cannot reach each other.
     start b
     eventually has_members 2
-    nft 'table ip cut { chain input { type filter hook input priority 0; th dport 9711-9723 drop; th sport 9711-9723 drop; }; }'
+    partition 9711-9723
     content a 100 | kepler put --durability fast - conflict
     content b 100 | kepler --url http://127.0.0.1:9702 put --durability fast - conflict
-    nft delete table ip cut
+    heal
     eventually has_conflict
     kepler --url http://127.0.0.1:9702 cluster leave --fewer-copies
     eventually has_members 1
@@ -258,6 +263,90 @@ bucket_setting() {
 # post PATH TOKEN [CURL_OPTION...] sends standard input to /v1/PATH.
 post() { curl -fsS --oauth2-bearer "$2" --json @- "$KEPLER_URL/v1/$1" "${@:3}"; }
 
+# api PATH [CURL_OPTION...]
+api() { curl -fsS --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/v1/$1" "${@:2}"; }
+
+has_moved_file() { api 'files?prefix=moved/' | grep -q '"moved/[0-9]'; }
+
+# readers_key KIND TARGET prints the token of a new key or link.
+readers_key() {
+    jq -n --arg kind "$1" --arg on "$2" '{$kind, grants: [{right: "read", $on}]}' | post keys "$KEPLER_TOKEN" | jq -r '.id + "." + .secret'
+}
+
+has_two_conflicts() { api 'files?prefix=conflicts/' | jq -e '[.files[].conflicts] == [1, 1]'; }
+
+# Each of the two nodes writes one name first, so a tie by node id and a tie by time give different heads.
+record_conflicts() {
+    local url=([1]=http://127.0.0.1:9701 [3]=http://127.0.0.1:9703) first
+    partition 9711-9723
+    for first in 1 3; do
+        echo earlier | kepler --url "${url[first]}" put --durability fast - "conflicts/$first"
+        echo later | kepler --url "${url[4 - first]}" put --durability fast - "conflicts/$first"
+    done
+    heal
+    for first in 1 2 3; do KEPLER_URL=http://127.0.0.1:970$first eventually has_two_conflicts; done
+    mkdir files/conflicts
+    for first in 1 3; do kepler cat "conflicts/$first" >"files/conflicts/$first"; done
+}
+
+# `files` gets what the store must have once all work is finished.
+record_unfinished() {
+    local settings node number file upload
+    mkdir -p files/{kept,queued,moved,limited}
+    start_with_secrets REPAIR_DELAY_SECS=3600
+    mapfile -t settings <node.env
+    for node in b c; do start "$node" "${settings[@]}"; done
+    eventually has_members 3
+    eventually kepler health
+
+    for number in 100 20000 300000 1048676; do
+        for file in {kept,queued}/$number; do content "$file" "$number" >"files/$file"; done
+    done
+    # Equal files share a chunk, which keeps the archive small.
+    for number in {1..200}; do content "moved $((number % 7))" $((number % 7 ? 100 : 70000)) >"files/moved/$number"; done
+    echo renamed >files/renamed
+    eventually kepler put --recursive --durability all files/kept kept
+    kepler put --quiet --recursive --durability all files/moved moving
+    kepler put --durability all files/renamed named
+    kepler mv named renamed
+    put deleted 100
+    record_conflicts
+
+    readers_key key kept/ >reader.key
+    readers_key key kept/ >revoked.key
+    api "keys/$(cut -d . -f 1 revoked.key)" -X DELETE
+    readers_key link kept/100 >file.link
+    readers_key link kept/ >folder.link
+    echo limited | tee files/limited/file | kepler put - limited/file
+    api quotas/limited/ -X PUT --json '{"bytes": 1000}'
+
+    # node-c misses all that follows.
+    stop c
+    kepler put --recursive files/queued queued
+    kepler rm deleted
+    content 'first part' 1048576 >first-part
+    content 'last part' 100 >last-part
+    cat first-part last-part >files/uploaded
+    upload=$(post uploads "$KEPLER_TOKEN" <<<'{"name": "uploaded"}' | jq -r .id | tee upload.id)
+    api "uploads/$upload/1" -T first-part -o /dev/null
+
+    post folders/move "$KEPLER_TOKEN" --no-buffer <<<'{"from": "moving/", "to": "moved/"}' >move.log 2>&1 &
+    until has_moved_file; do :; done
+    # With a majority, node-a could finish so short a move before it stops.
+    kill -STOP "${pids[b]}"
+    stop a
+    kill -CONT "${pids[b]}"
+    stop b
+    for node in a b; do
+        cp -r "node-$node" inspected
+        sqlite3 inspected/kepler.db "SELECT name FROM files WHERE NOT deleted AND name GLOB 'moving/?*'" | grep -q . ||
+            { echo "node-$node has finished the move: record again" >&2 && exit 1; }
+        rm -r inspected
+    done
+    date +%s >recorded-at
+    pack node-{a,b,c} node.env recorded-at files {reader,revoked}.key {file,folder}.link upload.id last-part
+}
+
 # enrol USER turns their second factor on, and uses the first recovery code.
 enrol() {
     local token
@@ -394,6 +483,16 @@ record_family() {
     pack node-a node.env recorded-at devices television.key {selection,ended}.url root.pem usb password files bucket-settings \
         {welcome,users,access,alerts,backups,earlier-run,ended-links,mass-deletions}.json \
         anna.{seed,recovery} {stolen,home-only}.key pebble.{pem,key} uploaded-at new.token
+}
+
+# A release without second factors restores the backup of a user who has one.
+record_restored() {
+    tar -xzf "$vectors/family-4.tar.gz" usb/repo password
+    start_with_secrets BACKUP_DIRS="$PWD/usb"
+    kepler backup restore "node-a:$PWD/usb/repo" --password-file password
+    stop a
+    sed -i /^BACKUP_DIRS=/d node.env
+    pack node-a node.env
 }
 
 # Syncs ben's home with `tablet`. Its rules follow a renamed folder, and it is left with a question.
