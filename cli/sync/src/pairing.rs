@@ -20,7 +20,7 @@ pub struct ClusterPairing<'a> {
     client: &'a Client,
     local: &'a Path,
     prefix: &'a str,
-    /// `None` if the node is too old to tell, or the key may not ask.
+    /// `None` if the key may not ask, or the node has not joined a cluster.
     cluster: Option<String>,
     /// The node that last confirmed `cluster`.
     node: Cell<usize>,

@@ -23,7 +23,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
 use kepler_protocol::api::{Changes, FileEntry, Listing};
@@ -34,7 +34,7 @@ use kepler_sync::{Content, Remote};
 use kepler_transfer::look_up;
 
 pub use self::access::Access;
-use self::access::{Scope, not_listable};
+use self::access::Scope;
 pub use self::approvals::Announcer;
 pub use self::device_report::Device;
 pub use self::folder_rename::{Departures, quoted};
@@ -132,8 +132,8 @@ impl Feed<'_> {
             match self.read_from(from, &access.scope).await {
                 Err(error) if error.status() == Some(410) => {
                     cursor = None;
-                    why = "each request reaches another node, which refuses the last one's cursor: upgrade the nodes, \
-                           or give their own addresses and not a load balancer's";
+                    why = "each request reaches another node, which refuses the last one's cursor: give the nodes' \
+                           own addresses and not a load balancer's";
                 }
                 Err(error) if error.is::<ScopeChanged>() => {
                     *access = self.access().await?;
@@ -258,8 +258,6 @@ impl Feed<'_> {
     async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<Changes> {
         let answer = self.page(cursor).await?;
         self.check_not_renamed(&answer.page)?;
-        // A node of an earlier release does not say which part of the folder a page covers.
-        ensure!(answer.page.complete || answer.scope.is_some(), not_listable(self.prefix));
         ensure!(answer.scope == scope.digest, ScopeChanged);
         Ok(answer.page)
     }
@@ -272,9 +270,6 @@ impl Feed<'_> {
         for _ in 0..MAX_ATTEMPTS {
             match self.request(cursor, false).await {
                 Ok(answer) if !answer.has_majority => {}
-                Err(error) if error.status() == Some(404) => {
-                    return Err(error).context("the node has no change feed: upgrade it");
-                }
                 answer => return answer,
             }
         }

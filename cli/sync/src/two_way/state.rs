@@ -48,7 +48,7 @@ const SCHEMA: &str = "
     PRAGMA user_version = 1;
     COMMIT;";
 
-/// Tables that states of earlier releases lack. Those releases ignore them.
+/// Tables that states of earlier releases lack.
 const ADDITIONS: &str = "
     CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL, at INTEGER NOT NULL);
     CREATE TABLE IF NOT EXISTS arrivals (path TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;";

@@ -104,7 +104,7 @@ impl Scope {
     }
 }
 
-pub fn not_listable(prefix: &str) -> Failure {
+fn not_listable(prefix: &str) -> Failure {
     Failure::Usage(format!(
         "this key may not list kepler:{prefix}, which may have been renamed or unshared: \
          look for it with `kepler ls`, or log in with a key for that folder"

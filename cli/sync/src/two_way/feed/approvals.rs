@@ -1,6 +1,6 @@
 //! Passes the user's approval of a mass deletion on to the other machines, so that they do not ask again.
 //!
-//! An approval is a path with a stored version. A node of an earlier release refuses it, and each machine asks.
+//! An approval is a path with a stored version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,7 +52,7 @@ impl Announcer {
                 continue;
             };
             let why = format!("your answer was not passed on, so other machines may ask again: {error:#}");
-            if matches!(error.status(), Some(400 | 403..=405 | 409)) {
+            if matches!(error.status(), Some(400 | 403 | 409)) {
                 self.refused.insert(WHOLE_FOLDER.to_owned(), why);
                 left = &[];
             } else {

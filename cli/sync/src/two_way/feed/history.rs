@@ -17,7 +17,7 @@ pub struct StillCurrent;
 /// Whether `version` of `name` was replaced, moved or deleted.
 pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bool> {
     let fate = match client.call(GetFate { name: name.clone(), version: version.to_owned() }).send().await {
-        // The node is of an earlier release.
+        // The key may not read the name.
         Err(error) if error.status() == Some(404) => Fate::Unknown,
         answer => answer?.fate,
     };

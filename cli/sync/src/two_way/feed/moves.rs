@@ -73,7 +73,7 @@ pub(super) fn note(
             moves.note_rename(&old, to);
         }
     }
-    // These names are the present ones, which no earlier move may redirect. A node of an earlier release sends none.
+    // These names are the present ones, which no earlier move may redirect.
     if !page.more && !page.shared_folders.is_empty() {
         let renames = shared_renames(state, page)?;
         let renames: Vec<_> = renames.iter().filter_map(|(from, to)| paths(prefix, from, to)).collect();

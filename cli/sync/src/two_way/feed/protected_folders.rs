@@ -20,8 +20,8 @@ pub async fn missing(client: &Client, prefix: &str, entries: &[Entry]) -> Result
         return Ok(Vec::new());
     }
     let folders = match client.call(ListSharing { protected: true }).send().await {
-        // The key is a link, or the node is of an earlier release.
-        Err(error) if matches!(error.status(), Some(403 | 404)) => return Ok(Vec::new()),
+        // The key is a link.
+        Err(error) if error.status() == Some(403) => return Ok(Vec::new()),
         shared => shared?.folders,
     };
     Ok(folders

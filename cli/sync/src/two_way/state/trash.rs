@@ -6,7 +6,7 @@ use rusqlite::{Params, params};
 
 use super::State;
 
-/// Earlier releases write the table `trash` too, so it cannot get another column.
+/// What states of earlier releases lack.
 pub(super) const ADDITIONS: &str =
     "CREATE TABLE IF NOT EXISTS trash_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL);";
 

@@ -68,7 +68,7 @@ pub async fn begin(output: &Output, local: &Path) -> Result<()> {
             sleep(TICK / 10).await;
         }
     };
-    let why = "the pause is recorded, but the running sync has not stopped; an earlier release does not know --pause";
+    let why = "the pause is recorded, but the running sync has not stopped";
     timeout(MAX_WAIT, stopped).await.ok().context(why)?;
     let text = format!("paused until you run `kepler sync --resume \"{}\"`", local.display());
     output.print(&json!({ "paused": true }), |_| text)
