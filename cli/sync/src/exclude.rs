@@ -14,7 +14,6 @@ use anyhow::{Context as _, Result};
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
-use kepler_terminal::output::{complain, visible};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
@@ -199,18 +198,7 @@ fn read_patterns(path: &Path) -> Result<String> {
     let mut bytes = Vec::new();
     source.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
     anyhow::ensure!(bytes.len() as u64 <= MAX_FILE, "the file is larger than 1 MiB");
-    let has_bom = encoding_rs::Encoding::for_bom(&bytes).is_some();
-    anyhow::ensure!(
-        has_bom || !bytes.contains(&0),
-        "the file has NUL bytes, as UTF-16 does: save it as UTF-8"
-    );
-    let (text, guessed) = decode(&bytes);
-    if guessed.is_empty() {
-        return Ok(text);
-    }
-    let path = visible(&path.display().to_string());
-    complain(&format!("kepler: warning: the patterns in {path} are not UTF-8, and are read as Windows-1252"));
-    Ok(text)
+    Ok(decode(&bytes)?)
 }
 
 #[cfg(test)]
@@ -262,11 +250,10 @@ mod tests {
 
     #[test]
     fn a_pattern_excludes_however_an_editor_saved_it() {
-        let files: [&[u8]; 6] = [
+        let files: [&[u8]; 5] = [
             b"*.log\nPrive\xcc\x81",
             b"*.log \n\tPriv\xc3\xa9\t\n",
             b"*.log\rPriv\xc3\xa9\r",
-            b"*.log\r\nPriv\xe9\r\n",
             b"*.log # noise\n  # a comment\n\"Priv\xc3\xa9\"",
             b"\xff\xfe*\0.\0l\0o\0g\0\n\0P\0r\0i\0v\0\xe9\0",
         ];

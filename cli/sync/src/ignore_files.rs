@@ -13,10 +13,14 @@ use kepler_local::platform::files;
 use parking_lot::RwLock;
 
 pub use self::former_names::{FormerName, MAX_FORMER_NAMES};
-use self::rules::{IgnoreFile, MAX_FILE_BYTES, Reading};
+use self::rules::{IgnoreFile, Reading};
+use crate::rule_files::decode;
 
 /// The name of a file with rules.
 pub const NAME: &str = ".keplerignore";
+
+/// The largest file.
+const MAX_FILE_BYTES: usize = 64 << 10;
 
 /// How much of all files together is read.
 const MAX_TOTAL_BYTES: usize = 1 << 20;
@@ -105,7 +109,7 @@ impl IgnoreFiles {
         Self {
             by_folder: RwLock::default(),
             former_names: RwLock::default(),
-            clutter: IgnoreFile::parse(clutter.into()),
+            clutter: IgnoreFile::parse(clutter.into()).expect("the built-in rules are valid"),
             skips_clutter,
         }
     }
@@ -156,9 +160,10 @@ impl IgnoreFiles {
     /// Takes the rules of `folder`, which is at `place`. `has` tells whether it holds a name; a subfolder's ends in a slash.
     ///
     /// # Errors
-    /// The folder's file cannot be read, or there are too many rules.
+    /// The folder's file cannot be read or has a rule that cannot be used, or there are too many rules.
     pub fn enter(&self, folder: &str, place: &Path, has: impl Fn(&str) -> bool) -> io::Result<()> {
-        let bytes = if has(NAME) { read(&place.join(NAME))? } else { None };
+        let in_file = |error: io::Error| io::Error::new(error.kind(), format!("read its {NAME}: {error}"));
+        let text = if has(NAME) { read(&place.join(NAME)).map_err(in_file)? } else { None };
         let mut by_folder = self.by_folder.write();
         let below = by_folder.range(folder.to_owned()..).map_while(|(path, _)| path.strip_prefix(folder));
         let is_gone = |rest: &&str| rest.split_inclusive('/').next().is_some_and(|name| !has(name));
@@ -166,20 +171,26 @@ impl IgnoreFiles {
         for path in gone {
             by_folder.remove(&path);
         }
-        let known = by_folder.remove(folder);
-        let Some(bytes) = bytes else { return Ok(()) };
-        let total: usize = by_folder.values().map(|file| file.bytes.len()).sum();
-        if by_folder.len() >= MAX_FILES || total + bytes.len() > MAX_TOTAL_BYTES {
+        let Some(text) = text else {
+            by_folder.remove(folder);
+            return Ok(());
+        };
+        if by_folder.get(folder).is_some_and(|known| known.text == text) {
+            return Ok(());
+        }
+        let file = IgnoreFile::parse(text).map_err(in_file)?;
+        by_folder.remove(folder);
+        let total: usize = by_folder.values().map(|file| file.text.len()).sum();
+        if by_folder.len() >= MAX_FILES || total + file.text.len() > MAX_TOTAL_BYTES {
             return Err(io::Error::other(format!(
                 "there are more than {MAX_FILES} {NAME} files, or they have more than 1 MiB together"
             )));
         }
-        let file = known.filter(|known| known.bytes == bytes).unwrap_or_else(|| IgnoreFile::parse(bytes));
         by_folder.insert(folder.to_owned(), file);
         Ok(())
     }
 
-    /// The rules that cannot be used: where they are, and why.
+    /// The exceptions that may have no effect: where they are, and why.
     pub fn problems(&self) -> BTreeMap<String, String> {
         let by_folder = self.by_folder.read();
         let problem = |(folder, file): (&String, &IgnoreFile)| {
@@ -190,16 +201,16 @@ impl IgnoreFiles {
 }
 
 /// `None` unless it is a regular file.
-fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    let read = || -> io::Result<_> {
-        if !path.symlink_metadata()?.is_file() {
-            return Ok(None);
-        }
-        let mut bytes = Vec::new();
-        files::open_without_blocking(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-        Ok(Some(bytes))
-    };
-    read().map_err(|error| io::Error::new(error.kind(), format!("read its {NAME}: {error}")))
+fn read(path: &Path) -> io::Result<Option<String>> {
+    if !path.symlink_metadata()?.is_file() {
+        return Ok(None);
+    }
+    let mut bytes = Vec::new();
+    files::open_without_blocking(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_FILE_BYTES {
+        return Err(io::Error::other("it is larger than 64 KiB"));
+    }
+    decode(&bytes).map(Some)
 }
 
 #[cfg(test)]
@@ -227,7 +238,7 @@ mod tests {
         }
         assert!(files.ignores("build", true) && !files.ignores("a/build", true));
         assert!(files.problems().is_empty());
-        assert_eq!(IgnoreFile::parse(CLUTTER.into()).problem, None);
+        assert_eq!(IgnoreFile::parse(CLUTTER.into())?.problem, None);
         files.enter("", Path::new(""), |_| false)?;
         assert!(!files.ignores("x.log", false) && !files.ignores("a/top", false));
         Ok(())
@@ -235,18 +246,13 @@ mod tests {
 
     #[test]
     fn rules_work_however_they_were_saved() -> io::Result<()> {
-        let texts: [(&[u8], bool); 12] = [
+        let texts: [(&[u8], bool); 7] = [
             (b"*.log\r\nMy Priv\xc3\xa9\\*\r\n", false),
-            (b"\xff\xfe*\0.\0l\0o\0g\0\r\0\n\0My Priv\xc3\xa9/a\n", false),
             (b"*.log\nMy Prive\xcc\x81/a", false),
             (b"*.log\rMy Priv\xc3\xa9/a\r", false),
             (b"*.log\t\n  ./My\xc2\xa0Priv\xc3\xa9/a\n", false),
             (b"*.log # noise\n  # a comment\n\"My Priv\xc3\xa9\\a\"", false),
-            (b"# B\xfcro\r\n*.log\r\nMy Priv\xc3\xa9/a", false),
             (b"\xff\xfe*\0.\0l\0o\0g\0\r\0*\0\xe9\0/\0a\0", false),
-            (b"*.log\r\nMy Priv\xe9/a\r\n", true),
-            (b"\xef\xbb\xbf*.log\nMy Priv\xe9/a", true),
-            (b"*\0.\0l\0o\0g\0\n\0*\0\xe9\0/\0a\0", true),
             (b"*.log\n*/a\n !b.log", true),
         ];
         for (text, has_problem) in texts {
@@ -304,14 +310,18 @@ mod tests {
     }
 
     #[test]
-    fn bad_lines_and_too_many_rules_are_reported() -> io::Result<()> {
+    fn a_file_is_used_whole_or_refused() -> io::Result<()> {
         let files = IgnoreFiles::new(false);
-        enter(&files, "a/", "[z-a]\nx\n")?;
-        let long = format!("x\n{}\ny\n", "#".repeat(MAX_FILE_BYTES));
-        enter(&files, "b/", &long)?;
-        assert!(files.ignores("a/x", false) && files.ignores("b/x", false) && !files.ignores("b/y", false));
-        let problems: Vec<String> = files.problems().into_values().collect();
-        assert_eq!(problems, ["line 1 is not a valid pattern", "only its first 64 KiB are used"]);
+        let long = "#".repeat(MAX_FILE_BYTES);
+        let too_long = format!("{long}\n");
+        for (text, why) in [
+            (&b"x\n[z-a]\n"[..], "line 2 is not a valid pattern"),
+            (b"Priv\xe9", "save it as UTF-8"),
+            (too_long.as_bytes(), "larger than 64 KiB"),
+        ] {
+            let error = enter(&files, "a/", text).expect_err(why);
+            assert!(error.to_string().ends_with(why), "{error}");
+        }
         assert!((0..MAX_FILES).any(|number| enter(&files, &format!("{number}/"), &long).is_err()));
         assert!((0..MAX_FILES).any(|number| enter(&files, &format!("e{number}/"), "").is_err()));
         Ok(())
