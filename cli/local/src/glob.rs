@@ -1,12 +1,13 @@
 //! Wildcard patterns in rsync's syntax, matched by `globset`.
 //!
 //! `*` and `?` match within one path segment, `**` also matches slashes, `[a-z]` and `[!a-z]` are character classes, and `\`
-//! escapes the next character. Braces have no special meaning.
+//! escapes the next character. Braces have no special meaning. An accent matches in both of its Unicode forms.
 
 use std::borrow::Cow;
 use std::str::FromStr;
 
 use globset::{GlobBuilder, GlobMatcher};
+use unicode_normalization::{UnicodeNormalization as _, is_nfc};
 
 /// The longest pattern, in characters.
 const MAX_PATTERN: usize = 1024;
@@ -44,9 +45,10 @@ impl Glob {
     }
 
     pub fn matches(&self, path: &str) -> bool {
+        let path = composed(path);
         match &self.alphabet {
-            Some(alphabet) => self.matcher.is_match(&*narrow(path, alphabet)),
-            None => self.matcher.is_match(path),
+            Some(alphabet) => self.matcher.is_match(&*narrow(&path, alphabet)),
+            None => self.matcher.is_match(&*path),
         }
     }
 
@@ -54,6 +56,7 @@ impl Glob {
         if pattern.is_empty() || pattern.chars().count() > MAX_PATTERN {
             return Err(format!("a pattern must have 1 to {MAX_PATTERN} characters"));
         }
+        let pattern = &*composed(pattern);
         let build = |pattern: &str, alphabet| {
             let glob = GlobBuilder::new(&format!("{prefix}{}", translate(pattern)))
                 .literal_separator(true)
@@ -71,6 +74,11 @@ impl Glob {
             build(pattern, None)
         }
     }
+}
+
+/// The form in which patterns and paths are compared. A keyboard types `ü` as one character, and macOS often stores two.
+pub fn composed(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() || is_nfc(text) { text.into() } else { text.nfc().collect::<String>().into() }
 }
 
 /// Rewrites a pattern in the syntax of `globset`.
@@ -138,6 +146,8 @@ mod tests {
             ("a/**/b", &["a/x/b", "a/x/y/b"], &["a/b", "a/xb"]),
             ("a**.o", &["a.o", "ab/c/d.o"], &["b/a.o"]),
             (r"\*", &["*"], &["a"]),
+            ("\u{fc}*", &["\u{fc}x", "u\u{308}x"], &["ux"]),
+            ("[u\u{308}]?", &["\u{fc}\u{e9}", "u\u{308}e\u{301}"], &["ux", "u\u{308}"]),
         ] {
             let glob: Glob = pattern.parse().expect("a pattern");
             assert!(matching.iter().all(|text| glob.matches(text)), "{pattern}: {matching:?}");

@@ -284,10 +284,10 @@ mod tests {
         let files = IgnoreFiles::new(true);
         enter(&files, "", "*.key\n!\u{e9}.key\n!a.key # public\n")?;
         enter(&files, "in/", "x\r!b.key\r!Thumbs.db\r")?;
-        for path in ["e\u{301}.key", "a.key", "in/b.key", "in/Thumbs.db"] {
+        for path in ["a.key", "in/b.key", "in/Thumbs.db"] {
             assert!(files.ignores(path, false), "{path}");
         }
-        assert!(!files.ignores("\u{e9}.key", false));
+        assert!(!files.ignores("\u{e9}.key", false) && !files.ignores("e\u{301}.key", false));
         Ok(())
     }
 

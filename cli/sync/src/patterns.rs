@@ -1,6 +1,6 @@
 //! The syntax of a rule's pattern, and its rewriting for a renamed folder.
 
-use kepler_local::glob::Glob;
+use kepler_local::glob::{Glob, composed};
 
 pub const WILDCARDS: [char; 3] = ['*', '?', '['];
 
@@ -42,10 +42,11 @@ pub fn renamed_patterns(pattern: &str, from: &str, to: &str, is_shared: bool) ->
 
 /// Whether `head`, the first segments of `pattern`, matches a folder. Most need no glob, which is slow to compile.
 fn names(head: &str, pattern: &str, folder: &str) -> bool {
-    let folder = folder.trim_end_matches('/');
+    let folder = &*composed(folder.trim_end_matches('/'));
     let Some(literal) = literal_of(head, pattern) else {
         return glob_of(head).is_ok_and(|glob| glob.matches(folder));
     };
+    let literal = &*composed(&literal);
     match literal.strip_prefix("./").or_else(|| literal.strip_prefix('/')) {
         Some(anchored) => folder == anchored,
         None => folder == literal || folder.ends_with(&format!("/{literal}")),

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
 use kepler_protocol::typed;
-use unicode_normalization::UnicodeNormalization as _;
 
 use crate::patterns::WILDCARDS;
 
@@ -29,18 +28,13 @@ fn ends_in_utf8(bytes: &[u8]) -> bool {
 }
 
 /// What a line may mean. Blanks or quotes around it, and a comment after it, may be part of a name. Mostly they are not, so the
-/// line counts with and without them. It also counts with accents composed and decomposed, with Windows' backslashes as slashes,
-/// and with plain spaces for no-break ones.
+/// line counts with and without them. It also counts with Windows' backslashes as slashes, and with plain spaces for no-break
+/// ones.
 pub fn spellings(line: &str) -> BTreeSet<String> {
     let clean = typed::value(line);
     let slashed = if clean.contains(WILDCARDS) { clean.to_owned() } else { clean.replace('\\', "/") };
-    let mut spellings = BTreeSet::from([line.to_owned(), clean.to_owned()]);
-    for spelling in [slashed.replace(['\u{a0}', '\u{202f}'], " "), slashed] {
-        spellings.insert(spelling.nfc().collect());
-        // A decomposed letter in a character class would match its bare letter.
-        spellings.extend((!clean.contains('[')).then(|| spelling.nfd().collect()));
-    }
-    spellings
+    let spaced = slashed.replace(['\u{a0}', '\u{202f}'], " ");
+    BTreeSet::from([line.to_owned(), clean.to_owned(), slashed, spaced])
 }
 
 #[cfg(test)]

@@ -125,6 +125,13 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_follows_a_folder_in_the_other_unicode_form() {
+        let filter = filter(&["/caf\u{e9}/key"]);
+        rename(&filter, "cafe\u{301}/", "bar/");
+        assert!(filter.excludes(b"bar/key"));
+    }
+
+    #[test]
     fn a_bare_name_follows_only_a_shared_folder() {
         let filter = filter(&["Films/", "F*", "**/tmp", "ms/x"]);
         assert_eq!(filter.copies_for("Films/", "Videos/", false), []);

@@ -3,13 +3,12 @@
 //! The exact reading is Git's. The lenient one adds what a line may have meant, and can only ignore more: a guess must not
 //! upload a file.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io;
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use kepler_local::glob::composed;
 use kepler_protocol::typed;
-use unicode_normalization::UnicodeNormalization as _;
 
 use crate::rule_files::spellings;
 
@@ -23,7 +22,6 @@ pub enum Reading {
 pub struct IgnoreFile {
     pub text: String,
     exact: Gitignore,
-    /// Its accents are composed.
     lenient: Gitignore,
     /// Why one of its exceptions may have no effect.
     pub problem: Option<String>,
@@ -34,14 +32,15 @@ impl IgnoreFile {
     /// A line is no pattern. Going on without it would upload what it was meant to ignore.
     pub fn parse(text: String) -> io::Result<Self> {
         let mut exact = GitignoreBuilder::new(".");
-        for line in text.lines() {
+        let lines = composed(&text).into_owned();
+        for line in lines.lines() {
             // The lenient reading has every line too, and reports it.
             let _ = exact.add_line(None, line);
         }
         let mut problem = None;
         let mut lenient = GitignoreBuilder::new(".");
-        for (number, line) in (1..).zip(typed::every_line(&text)) {
-            let patterns: BTreeSet<String> = meanings(line).iter().map(|it| it.nfc().collect()).collect();
+        for (number, line) in (1..).zip(typed::every_line(&lines)) {
+            let patterns = meanings(line);
             let valid = patterns.iter().filter(|pattern| lenient.add_line(None, pattern).is_ok()).count();
             if valid == 0 && !patterns.is_empty() {
                 return Err(io::Error::other(format!("line {number} is not a valid pattern")));
@@ -59,10 +58,11 @@ impl IgnoreFile {
 
     /// Whether the last rule that matches `path` ignores it; `None` if none matches.
     pub fn ignores(&self, reading: Reading, path: &str, is_folder: bool) -> Option<bool> {
-        let found = match reading {
-            Reading::Exact => self.exact.matched(path, is_folder),
-            Reading::Lenient => self.lenient.matched(&*composed(path), is_folder),
+        let rules = match reading {
+            Reading::Exact => &self.exact,
+            Reading::Lenient => &self.lenient,
         };
+        let found = rules.matched(&*composed(path), is_folder);
         (!found.is_none()).then(|| found.is_ignore())
     }
 
@@ -101,8 +101,4 @@ fn meanings(line: &str) -> BTreeSet<String> {
 fn is_untidy_exception(line: &str) -> bool {
     let clean = typed::value(line);
     clean.starts_with('!') && clean != line.trim_end_matches(' ')
-}
-
-fn composed(path: &str) -> Cow<'_, str> {
-    if path.is_ascii() { path.into() } else { path.nfc().collect::<String>().into() }
 }
