@@ -92,7 +92,8 @@ pub enum Command {
     /// With one FILE, NAME is its name in the store. With several files, or if NAME ends in /, NAME is a
     /// folder. With -r, one folder becomes NAME and several become subfolders of NAME. Symbolic links are
     /// followed. A file that fails does not stop the others. The node aborts an upload from a pipe that is
-    /// idle for 30 s, or that stays below 1 KiB/s after a minute of waiting.
+    /// idle for 30 s, or that stays below 1 KiB/s after a minute of waiting. An empty pipe does not replace a
+    /// stored file, and -r leaves out what .keplerignore files list.
     #[command(after_help = "Examples:
   kepler put a.txt                      a member's goes to their home folder
   kepler put a.txt docs/a.txt
@@ -116,7 +117,8 @@ pub enum Command {
     /// Synchronize a local folder with one in the store.
     ///
     /// One of SOURCE and TARGET is kepler:FOLDER, the other a local folder. Only differences are transferred,
-    /// with times, modes, symbolic links and empty folders. Files with the same size and time count as equal.
+    /// with times, modes, symbolic links and empty folders. An upload leaves out what .keplerignore files list.
+    /// A download does not replace a local edit.
     /// Failures are reported at the end and do not stop other files. An interrupted sync resumes on the next
     /// run. If two syncs write the same file at once, both versions are kept and the conflict is reported.
     ///

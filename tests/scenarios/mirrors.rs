@@ -200,10 +200,12 @@ async fn metadata_and_holes_come_back_and_what_does_not_is_reported() -> Result<
 
         echo today > synced/one; touch -d tomorrow synced/one; kepler sync -q synced kepler:a
         kepler sync a kepler:a --update -q; [ "$(kepler cat a/one)" = today ]
-        exits 0 kepler --json sync a kepler:a; said '"warning":"replaced_newer"'
+        exits 0 kepler --json sync a kepler:a --force; said '"warning":"replaced_newer"'
         kepler sync kepler:a synced -u; [ "$(cat synced/one)" = today ]
         exits 0 kepler sync kepler:a synced; said 'replace newer ones: one'
-        echo edited | kepler put -q - a/dir/private; kepler sync -q kepler:a synced
+        setfattr -n user.tag -v blue synced/dir/private single
+        echo edited | kepler put -q - a/dir/private; kepler sync -q kepler:a synced; kepler get a/dir/private single
+        [ "$(getfattr --only-values -n user.tag synced/dir/private single)" = blueblue ]
         [ "$(stat -c %a synced/dir/private) $(cat synced/dir/private)" = '600 edited' ]
 
         mkdir a/$'caf\xe9'; touch a/$'caf\xe9/only' a/$'Icon\r'; mkfifo a/pipe
@@ -212,7 +214,7 @@ async fn metadata_and_holes_come_back_and_what_does_not_is_reported() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_person_is_asked_before_a_large_deletion_and_a_script_is_not() -> Result<()> {
+async fn a_person_is_asked_before_a_large_deletion() -> Result<()> {
     Desk::of_operator().await?.sh(
         r#"mkdir d empty; touch d/{a,b,c,d}; kepler sync -q d kepler:d; all='d/a d/b d/c d/d'
         asked 1 n 'kepler sync empty kepler:d --delete'; said 'is its disk mounted'; stored d "$all"
@@ -226,7 +228,7 @@ async fn a_person_is_asked_before_a_large_deletion_and_a_script_is_not() -> Resu
         asked 1 n 'kepler sync kepler:d back --delete'; [ -e back/a ]
         exits 1 kepler sync kepler:d back --delete --max-delete 0; [ -e back/a ]
         asked 0 '' 'kepler sync kepler:d back --delete --force'; diff -r d back
-        kepler sync empty kepler:d --delete; exits 3 kepler stat d/e
+        kepler sync empty kepler:d --delete --force; exits 3 kepler stat d/e
         kepler sync d kepler:d; asked 0 '' 'kepler rm -r --force d'; exits 3 kepler ls d
 
         echo a > a.jpg; echo b > b.jpg

@@ -100,7 +100,8 @@ async fn a_synced_folder_comes_back_as_it_was_and_is_sent_once() -> Result<()> {
     std::fs::write(at("back/a/f"), "x")?;
     std::fs::File::options().write(true).open(at("back/a/f"))?.set_modified(time)?;
     ensure!(total(&b, 0, &["kepler:anna/there", "back"])? == (0, 0, 0));
-    ensure!(total(&b, 0, &["kepler:anna/there", "back", "--checksum"])?.0 == 1);
+    ensure!(total(&b, 1, &["kepler:anna/there", "back", "--checksum"])? == (0, 0, 1), "it is a local edit");
+    ensure!(total(&b, 0, &["kepler:anna/there", "back", "--checksum", "--force"])?.0 == 1);
 
     // What is gone here goes there only if asked, what is excluded never, and what cannot be stored stops nothing.
     std::fs::remove_dir_all(at("here/b"))?;

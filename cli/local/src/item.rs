@@ -20,6 +20,9 @@ pub struct Item {
     pub kind: Kind,
     /// When it was changed; unknown of a folder without a marker.
     pub mtime: Option<Time>,
+    /// When it last changed in any way: the time of the write in the store, or the disk's change time. Of local items,
+    /// only those of a one-way sync have it.
+    pub changed: Option<Time>,
     /// Permission bits, where they are known.
     pub mode: Option<u32>,
     /// Its version in the store.
@@ -64,7 +67,7 @@ impl Item {
             None => Kind::Special,
         };
         let mode = files::mode(found).filter(|_| !found.is_symlink()).map(|mode| mode & 0o777);
-        Self { path, kind, mtime: Some(Time::of(found)), mode, version: None }
+        Self { path, kind, mtime: Some(Time::of(found)), changed: None, mode, version: None }
     }
 
     /// What a listing says of a name, which is `path` below the folder that is looked at.
@@ -82,6 +85,7 @@ impl Item {
             path: path.as_bytes().to_vec(),
             kind,
             mtime: Some(meta.mtime.unwrap_or_else(|| entry.created_at.into())),
+            changed: Some(entry.created_at.into()),
             mode: meta.mode,
             version: Some(entry.etag.trim_matches('"').to_owned()),
         }
@@ -89,12 +93,19 @@ impl Item {
 
     /// A folder that is known only from what is in it.
     pub fn implied(path: &str) -> Self {
-        Self { path: path.as_bytes().to_vec(), kind: Kind::Folder, mtime: None, mode: None, version: None }
+        Self {
+            path: path.as_bytes().to_vec(),
+            kind: Kind::Folder,
+            mtime: None,
+            changed: None,
+            mode: None,
+            version: None,
+        }
     }
 
     /// An item of which only the path is known.
     pub const fn skipped(path: Vec<u8>, why: SkipReason) -> Self {
-        Self { path, kind: Kind::Skipped(why), mtime: None, mode: None, version: None }
+        Self { path, kind: Kind::Skipped(why), mtime: None, changed: None, mode: None, version: None }
     }
 
     /// Whether it is a folder without a marker, which disappears with its contents.

@@ -71,7 +71,7 @@ impl PendingFolders {
                 (Some(stored), Some(before)) if stored == before & 0o777 => Some(before),
                 (stored, before) => stored.or(before),
             };
-            Item { path, kind: Kind::Folder, mtime: pending.mtime, mode, version: None }
+            Item { path, kind: Kind::Folder, mtime: pending.mtime, changed: None, mode, version: None }
         })
     }
 }

@@ -21,9 +21,15 @@ pub struct Put {
     /// Upload folders and their contents.
     #[arg(short, long)]
     pub recursive: bool,
-    /// Leave out what the .keplerignore files in the folders list.
+    /// Leave out what the .keplerignore files in the folders list. This is the default.
     #[arg(long)]
     pub keplerignore: bool,
+    /// Also upload what the .keplerignore files list.
+    #[arg(long, conflicts_with = "keplerignore")]
+    pub no_keplerignore: bool,
+    /// Replace a stored file even if standard input or the pipe is empty.
+    #[arg(long)]
+    pub allow_empty: bool,
     /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,

@@ -390,6 +390,9 @@ impl Fetcher<'_> {
                 holes: fetched.holes,
             }));
         }
+        if let Some(Ok(replaced)) = old.as_ref().map(|_| folder.read(base)) {
+            fetched.inherit(&replaced).context("keep its group and extended attributes")?;
+        }
         let mut named = fetched.publish(base, old.is_some());
         if named.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::AlreadyExists) {
             if part == Part::New && !is_listed(&target) {

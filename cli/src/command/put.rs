@@ -5,10 +5,10 @@ use std::io::IsTerminal as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
-use kepler_folder_sync::ignore_files::{IgnoreFiles, is_ignore_file};
+use kepler_folder_sync::ignore_files::IgnoreFiles;
 use kepler_folder_sync::walk_for_put;
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, SkipReason};
@@ -25,7 +25,7 @@ use kepler_terminal::confirm::{Confirm, Policy, require_yes};
 use kepler_terminal::output::{Output, count, is_terminal, list, literal, size};
 use kepler_terminal::report::{LINES, Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::upload::{self, Condition, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
+use kepler_transfer::upload::{self, Condition, EmptyPipeError, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
 use kepler_transfer::{TRANSFERS, head_of};
 
 use super::target::{explain_no_clobber, is_folder};
@@ -187,7 +187,10 @@ async fn store_or_leave(
     mut upload: Upload,
     bar: &ProgressBar,
 ) -> Result<Option<Receipt>> {
-    let store = async |upload: &Upload| upload::store(client, upload, bar).await;
+    let store = async |upload: &Upload| match upload::store(client, upload, bar).await {
+        Err(error) if error.is::<EmptyPipeError>() => Box::pin(store_empty(client, upload, bar)).await,
+        stored => stored,
+    };
     if upload.condition == Condition::Absent {
         return store(&upload).await.map(Some).map_err(|error| explain_no_clobber(error, &upload.name));
     }
@@ -211,6 +214,30 @@ async fn store_or_leave(
     }
 }
 
+/// Stores an empty file for an empty pipe, unless that would replace content: the program before the pipe has probably failed.
+async fn store_empty(client: &Client, piped: &Upload, bar: &ProgressBar) -> Result<Receipt> {
+    let mut upload = Upload { source: Source::NOTHING, ..piped.clone() };
+    if piped.condition == Condition::None {
+        upload.condition = Condition::Absent;
+        match upload::store(client, &upload, bar).await {
+            Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {}
+            stored => return stored,
+        }
+    }
+    if piped.condition != Condition::Absent {
+        let Upload { name, source, .. } = piped;
+        let refusal =
+            || format!("{source} is empty, so {name} was not replaced: add --allow-empty to replace it");
+        if let Some(stored) = head_of(client, name).await.with_context(refusal)? {
+            ensure!(stored.size == 0, refusal());
+            if piped.condition == Condition::None {
+                upload.condition = Condition::Is(stored.version.context("the node returned no version")?);
+            }
+        }
+    }
+    upload::store(client, &upload, bar).await
+}
+
 /// Under which condition a person wants a name written; none, if what is there is to stay.
 pub async fn condition(client: &Client, confirm: &Confirm, name: &Name) -> Result<Option<Condition>> {
     let Some(there) = head_of(client, name).await? else { return Ok(Some(Condition::Absent)) };
@@ -230,6 +257,7 @@ fn upload(put: &Put, job: Job) -> Upload {
         durability: put.durability.into(),
         condition,
         reuse: Reuse::Invisibly,
+        refuses_empty_pipe: !put.allow_empty,
         ..Upload::new(job.source, job.name)
     }
 }
@@ -292,22 +320,18 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
 /// Adds every file below `folder`, which becomes `root`. Prints a note for what is neither a file nor a folder.
 fn add_folder(output: &Output, put: &Put, folder: &Path, root: &str, found: &mut Jobs) {
     let boundary = Boundary::new(folder, put.transfer.one_file_system);
-    let rules = put.keplerignore.then(|| Arc::new(IgnoreFiles::new(false)));
+    let rules = (!put.no_keplerignore).then(|| Arc::new(IgnoreFiles::new(false)));
     walk_for_put(folder, rules.clone(), boundary, |item| {
         // Only an unreadable item can have a name that is invalid on this system.
         let path = names::below(folder, &item.path).unwrap_or_else(|_| folder.join(item.name()));
         let shown = path.display();
         match &item.kind {
-            Kind::File { .. } => {
-                if rules.is_none() && is_ignore_file(&item.name()) {
-                    found.warnings.add(Warning::UnusedIgnoreFile, &shown.to_string());
-                }
-                match name_below(root, &item, &path) {
-                    Ok(name) => found.jobs.push(Job { name, source: Source::File(path) }),
-                    Err(error) => found.bad.push(error),
-                }
-            }
-            Kind::Folder | Kind::Skipped(SkipReason::Excluded) => {}
+            Kind::File { .. } => match name_below(root, &item, &path) {
+                Ok(name) => found.jobs.push(Job { name, source: Source::File(path) }),
+                Err(error) => found.bad.push(error),
+            },
+            Kind::Folder => {}
+            Kind::Skipped(SkipReason::Excluded) => found.warnings.add(Warning::Ignored, &shown.to_string()),
             Kind::Skipped(SkipReason::Mount(stop)) => output.note(&format!("left out {shown}: {stop}")),
             Kind::Link(_) | Kind::Special => {
                 output.note(&format!("skipped {shown}: neither a file nor a folder"))
@@ -417,6 +441,8 @@ mod tests {
             paths,
             recursive,
             keplerignore: false,
+            no_keplerignore: false,
+            allow_empty: false,
             quiet: false,
             durability: Durability::default(),
             if_match: None,

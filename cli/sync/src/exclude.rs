@@ -35,7 +35,7 @@ pub struct Filter {
     rules: Vec<Rule>,
     /// The rules for renamed folders, each with the rule whose rank it has. Clones of the filter share them.
     copies: Arc<RwLock<Vec<(Pattern, Rule)>>>,
-    /// For the paths that no rule matches. A one-way sync has them only with `--keplerignore`.
+    /// For the paths that no rule matches. A one-way download has them only with `--keplerignore`.
     pub ignore_files: Option<Arc<IgnoreFiles>>,
 }
 

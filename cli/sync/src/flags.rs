@@ -16,19 +16,22 @@ pub struct Sync {
     /// The folder to update. A two-way sync remembers it.
     #[arg(required_unless_present_any = ["control", "two_way"], conflicts_with = "control")]
     pub target: Option<String>,
-    /// Also compare the contents of files with the same size and time.
+    /// Compare the contents of all files, even of those that have not changed since the last sync.
     #[arg(short, long)]
     pub checksum: bool,
     /// Skip files that are newer in the target.
     #[arg(short, long)]
     pub update: bool,
-    /// Delete files in the target that are not in the source.
+    /// Delete files in the target that are not in the source. A script deletes none and exits with 1 if the source has no
+    /// files, or if at least 20 files and over half of the target would go.
     #[arg(long)]
     pub delete: bool,
-    /// If more than N files and folders would be deleted, delete none and exit with 1.
+    /// Allow up to N files and folders to be deleted, even most of the target. If there are more, delete none and exit
+    /// with 1.
     #[arg(long, value_name = "N")]
     pub max_delete: Option<u64>,
-    /// Do not ask before deleting most of the target.
+    /// Delete even if the source is empty or most of the target would go. Replace local edits in a download, and newer
+    /// stored files in an upload.
     #[arg(short, long)]
     pub force: bool,
     /// Allow --delete or --two-way although this folder was last synchronized with a different cluster.
@@ -40,9 +43,12 @@ pub struct Sync {
     /// What is left out.
     #[command(flatten)]
     pub rules: Rules,
-    /// Neither copy nor delete what the local folder's .keplerignore files list. A two-way sync always does this.
+    /// In a download too, neither copy nor delete what the local folder's .keplerignore files list.
     #[arg(long, conflicts_with = "control")]
     pub keplerignore: bool,
+    /// Also upload what the .keplerignore files list.
+    #[arg(long, conflicts_with = "keplerignore")]
+    pub no_keplerignore: bool,
     /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,
@@ -112,7 +118,7 @@ impl Sync {
 const TWO_WAY: &str = "Two-way sync";
 
 /// The flags that only a one-way sync has.
-const ONE_WAY: [&str; 5] = ["checksum", "update", "delete", "max_delete", "force"];
+const ONE_WAY: [&str; 6] = ["checksum", "update", "delete", "max_delete", "force", "no_keplerignore"];
 
 /// The arguments of `--resume`.
 pub(crate) struct Resumption<'a> {

@@ -3,25 +3,48 @@
 use std::path::Path;
 
 use anyhow::{Result, anyhow, bail};
+use indicatif::ProgressBar;
 use kepler_requests::Failure;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count};
 
-use super::merge::Options;
+use super::merge::{Action, Options};
 use super::trees::{Survey, Trees};
 use crate::flags::Sync;
 
-/// Checks that the deletions are intended. If they exceed `--max-delete`, turns them off in `options` and returns the error
-/// to report after the rest of the sync.
+/// A script may delete fewer files than this without a flag, even if they are most of the target.
+const MANY_FILES: u64 = 20;
+
+/// The outcome of [`check_deletions`].
+#[derive(Default)]
+pub struct Clearance {
+    /// What the sync has to do, if the check has found that out and it still holds.
+    pub plan: Option<Vec<Action>>,
+    /// Why nothing is deleted. It is reported after the rest of the sync.
+    pub refusal: Option<anyhow::Error>,
+}
+
+/// What allows deletions.
+#[derive(Clone, Copy, Default)]
+struct Consent {
+    force: bool,
+    max_delete: Option<u64>,
+    /// Whether a person can answer a question.
+    is_attended: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Delete,
+    Ask(String),
+    Refuse(String),
+}
+
+/// Checks that the two folders belong together.
 ///
 /// # Errors
 /// The sync must not start.
-pub async fn check(
-    trees: &Trees<'_>,
-    output: &Output,
-    sync: &Sync,
-    options: &mut Options,
-) -> Result<Option<anyhow::Error>> {
+pub fn check_folders(trees: &Trees<'_>, sync: &Sync) -> Result<()> {
     refuse_overlap(trees)?;
     if let Some(mismatch) = trees.pairing.mismatch()?.filter(|_| !sync.new_cluster && !sync.dry_run) {
         bail!(
@@ -29,25 +52,47 @@ pub async fn check(
              run once with --new-cluster"
         );
     }
-    let asks = !sync.force && !sync.dry_run && is_interactive(output.is_json());
-    if !asks && sync.max_delete.is_none() {
-        return Ok(None);
+    Ok(())
+}
+
+/// Checks that the deletions are intended, and turns them off in `options` if they look like an accident.
+///
+/// # Errors
+/// A side cannot be read, or the user has cancelled the sync.
+pub async fn check_deletions(
+    trees: &Trees<'_>,
+    output: &Output,
+    sync: &Sync,
+    options: &mut Options,
+) -> Result<Clearance> {
+    if sync.force && sync.max_delete.is_none() {
+        return Ok(Clearance::default());
     }
-    let bar = output.counter("files compared");
+    let bar = if sync.quiet { ProgressBar::hidden() } else { output.counter("files compared") };
     let survey = trees.survey(options.clone(), &bar).await;
     bar.finish_and_clear();
     let survey = survey?;
-    if let Some(most) = sync.max_delete.filter(|most| survey.deletions > *most) {
-        options.delete = false;
-        let deletions = count(survey.deletions, "deletion");
-        return Ok(Some(anyhow!("--delete was skipped: {deletions} would exceed --max-delete {most}")));
-    }
+    // If both sides are read again, the source's disk may have died in between.
+    options.max_delete = Some(sync.max_delete.unwrap_or(survey.deletions + MANY_FILES));
+    let consent = Consent {
+        force: sync.force,
+        max_delete: sync.max_delete,
+        is_attended: is_interactive(output.is_json()),
+    };
     let source = sync.source.as_deref().unwrap_or_default();
     let target = sync.target.as_deref().unwrap_or_default();
-    if asks && let Some(question) = question(&survey, source, target) {
-        require_yes(&question).await?;
+    match judge(&survey, consent, source, target) {
+        Verdict::Refuse(why) => {
+            options.delete = false;
+            Ok(Clearance { plan: None, refusal: Some(anyhow!("--delete was skipped: {why}")) })
+        }
+        Verdict::Ask(question) if !sync.dry_run => {
+            require_yes(&question).await?;
+            // The user may have mounted the disk before answering.
+            Ok(Clearance::default())
+        }
+        Verdict::Ask(_) | Verdict::Delete => Ok(Clearance { plan: survey.plan, refusal: None }),
     }
-    Ok(None)
 }
 
 /// Refuses a local folder that is a mounted view of a parent or child of the other side: the deletions would hit the source.
@@ -65,11 +110,74 @@ fn refuse_overlap(trees: &Trees<'_>) -> Result<(), Failure> {
     )))
 }
 
-fn question(survey: &Survey, source: &str, target: &str) -> Option<String> {
-    let deleted = survey.deleted_files;
-    let ask = format!("delete {deleted} of {} in {target}?", count(survey.target_files, "file"));
-    if deleted > 0 && survey.source_files == 0 {
-        return Some(format!("{source} has no files (is its disk mounted?); {ask}"));
+fn judge(survey: &Survey, consent: Consent, source: &str, target: &str) -> Verdict {
+    let is_source_empty = survey.source_files == 0 && survey.deletions > 0 && !consent.force;
+    let no_files = format!("{source} has no files, or only excluded ones (is its disk mounted?)");
+    let files = format!("{} of {} in {target}", survey.deleted_files, count(survey.target_files, "file"));
+    if is_source_empty && !consent.is_attended {
+        return Verdict::Refuse(format!("{no_files}; add --force to delete {files}"));
     }
-    (2 * deleted > survey.target_files).then_some(ask)
+    if let Some(most) = consent.max_delete.filter(|most| survey.deletions > *most) {
+        return Verdict::Refuse(format!(
+            "{} would exceed --max-delete {most}",
+            count(survey.deletions, "deletion")
+        ));
+    }
+    if is_source_empty {
+        return Verdict::Ask(format!("{no_files}; delete {files}?"));
+    }
+    if consent.force || 2 * survey.deleted_files <= survey.target_files {
+        return Verdict::Delete;
+    }
+    if consent.is_attended {
+        return Verdict::Ask(format!("delete {files}?"));
+    }
+    if consent.max_delete.is_some() || survey.deleted_files < MANY_FILES {
+        return Verdict::Delete;
+    }
+    Verdict::Refuse(format!(
+        "it would delete {files}; if that is intended, add --force or --max-delete {}",
+        survey.deletions
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The verdict on deleting some of the target's files, if the source has so many.
+    fn verdict(consent: Consent, source_files: u64, deleted_files: u64, target_files: u64) -> String {
+        let survey =
+            Survey { source_files, target_files, deleted_files, deletions: deleted_files, plan: None };
+        format!("{:?}", judge(&survey, consent, "here", "there"))
+    }
+
+    #[test]
+    fn a_script_deletes_nothing_for_an_empty_source_unless_it_is_forced() {
+        let script = Consent::default();
+        for consent in [script, Consent { max_delete: Some(100), ..script }] {
+            let refusal = verdict(consent, 0, 1, 1);
+            assert!(refusal.starts_with("Refuse") && refusal.contains("--force"), "{refusal}");
+            assert_eq!(verdict(Consent { force: true, ..consent }, 0, 1, 1), "Delete");
+            assert_eq!(verdict(consent, 0, 0, 0), "Delete");
+        }
+    }
+
+    #[test]
+    fn a_script_needs_a_flag_to_delete_twenty_files_that_are_over_half() {
+        let script = Consent::default();
+        assert_eq!([verdict(script, 1, 19, 20), verdict(script, 20, 20, 40)], ["Delete"; 2]);
+        assert!(verdict(script, 19, 20, 39).contains("add --force or --max-delete 20"));
+        assert_eq!(verdict(Consent { force: true, ..script }, 19, 20, 39), "Delete");
+        assert_eq!(verdict(Consent { max_delete: Some(20), ..script }, 19, 20, 39), "Delete");
+        let limited = Consent { force: true, max_delete: Some(19), ..script };
+        assert!(verdict(limited, 19, 20, 39).contains("exceed --max-delete 19"));
+    }
+
+    #[test]
+    fn a_person_is_asked_instead() {
+        let person = Consent { is_attended: true, ..Consent::default() };
+        assert!(verdict(person, 0, 1, 1).starts_with("Ask") && verdict(person, 1, 3, 4).starts_with("Ask"));
+        assert_eq!(verdict(person, 2, 2, 4), "Delete");
+    }
 }

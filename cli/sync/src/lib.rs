@@ -1,17 +1,21 @@
 //! `kepler sync`: makes one folder equal to another, like `rsync -a`.
 //!
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
-//! ([`pull`]) while the reading goes on. [`two_way`] keeps state between runs, and changes both sides.
+//! ([`pull`]) while the reading goes on. [`guards`] stop deletions that look like an accident. The [`journal`] shows which
+//! files have changed since a sync saw them, so that [`local_edits`] are not replaced. [`two_way`] changes both sides.
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod change_time;
 mod damage;
 mod exclude;
 pub mod flags;
 mod focus;
 mod guards;
 pub mod ignore_files;
+mod journal;
 mod local;
+mod local_edits;
 mod merge;
 mod pairing;
 mod patterns;
@@ -24,10 +28,11 @@ mod two_way;
 
 use std::path::Path;
 use std::pin::pin;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use futures::{Stream, StreamExt as _};
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind};
 use kepler_local::links::make_folder;
@@ -44,8 +49,11 @@ use kepler_transfer::upload::{PAGED_UPLOADS, Pages};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
+use self::guards::Clearance;
 use self::ignore_files::IgnoreFiles;
+use self::journal::Journal;
 pub use self::local::walk_for_put;
+use self::local_edits::LocalEdits;
 use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;
@@ -98,7 +106,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());
     }
     let mut filter = two_way::sparing_state(filter, local)?;
-    if sync.keplerignore {
+    if sync.keplerignore || push && !sync.no_keplerignore {
         filter.ignore_files = Some(Arc::new(IgnoreFiles::new(false)));
     }
     let pairing = ClusterPairing::new(client, local, &prefix).await?;
@@ -111,9 +119,9 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     for (rules, problem) in trees.read_ignore_files().await {
         output.note(&format!("warning: {rules}: {problem}"));
     }
-    let Sync { delete, max_delete, checksum, update, .. } = sync;
-    let mut options = Options { delete, max_delete, checksum, update, prefix: prefix.to_owned() };
-    let too_many = if delete { guards::check(&trees, output, &sync, &mut options).await? } else { None };
+    if sync.delete {
+        guards::check_folders(&trees, &sync)?;
+    }
     let mismatch = pairing.mismatch()?.filter(|_| !sync.new_cluster);
     if let Some(mismatch) = &mismatch {
         output.note(&format!("warning: {mismatch}; if the change is intended, run once with --new-cluster"));
@@ -126,6 +134,30 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         make_folder(local)?;
         trees.boundary = boundary();
     }
+    let journal = Rc::new(Journal::open(pairing.journal(), sync.dry_run));
+    let may_have_damage = push
+        && damage::is_suspected(client).await.unwrap_or_else(|_| {
+            warnings.add(Warning::NotChecked, &format!("kepler:{prefix}"));
+            false
+        });
+    let mut options = Options {
+        delete: sync.delete,
+        max_delete: sync.max_delete,
+        // So that the merge passes on files that look unchanged too.
+        checksum: sync.checksum || may_have_damage,
+        journal: Some(Rc::clone(&journal)),
+        update: sync.update,
+        prefix: prefix.to_owned(),
+    };
+    let Clearance { plan, refusal } = match sync.delete {
+        true => guards::check_deletions(&trees, output, &sync, &mut options).await?,
+        false => Clearance::default(),
+    };
+    let deletes = options.delete;
+    let actions = match plan {
+        Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),
+        None => trees.actions(options).boxed_local(),
+    };
     let verb = match (push, sync.dry_run) {
         (true, false) => "sent",
         (true, true) => "to be sent",
@@ -137,8 +169,8 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         false => Report::new(output, verb, sync.quiet, false).with_total(),
     };
     let synced = match push {
-        true => send(&trees, &sync, options, &mut report).await,
-        false => fetch(&trees, &sync, options, &mut report).await,
+        true => send(&trees, &sync, &journal, actions, may_have_damage, &mut report).await,
+        false => fetch(&trees, &sync, &journal, actions, deletes, &mut report).await,
     };
     if !sync.quiet {
         warnings.print(output)?;
@@ -147,26 +179,30 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         return Err(report.stop(error));
     }
     // A user without a writable home folder can still synchronize.
-    if let Some(Err(error)) = (mismatch.is_none() && !sync.dry_run).then(|| pairing.save())
+    let paired = if mismatch.is_none() && !sync.dry_run { pairing.save() } else { Ok(()) };
+    if let Err(error) = paired.and(journal.close())
         && !sync.quiet
     {
         output.note(&format!("warning: {error:#}"));
     }
     let finished = report.finish();
-    match too_many {
+    match refusal {
         Some(error) => Err(error),
         None => finished,
     }
 }
 
-async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut Report<'_>) -> Result<()> {
-    let may_have_damage = damage::is_suspected(trees.client).await.unwrap_or_else(|_| {
-        trees.warnings.add(Warning::NotChecked, &format!("kepler:{}", trees.prefix));
-        false
-    });
-    // So that the merge passes on files that look unchanged too.
-    options.checksum |= may_have_damage;
+async fn send(
+    trees: &Trees<'_>,
+    sync: &Sync,
+    journal: &Journal,
+    actions: impl Stream<Item = Result<Action>>,
+    may_have_damage: bool,
+    report: &mut Report<'_>,
+) -> Result<()> {
     let push = Push {
+        journal,
+        force: sync.force,
         checksum: sync.checksum,
         may_have_damage,
         client: &trees.client.limited(sync.transfer.bwlimit),
@@ -180,7 +216,7 @@ async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut
     };
     let pages = Pages::start(push.client, push.durability, SMALL_TRANSFERS);
     let large_files = Semaphore::new(TRANSFERS);
-    let changes = trees.actions(options).map(|action| async {
+    let changes = actions.map(|action| async {
         let action = action?;
         let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
         let _large_file = if is_large { Some(large_files.acquire().await?) } else { None };
@@ -195,18 +231,28 @@ async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut
     Ok(())
 }
 
-async fn fetch(trees: &Trees<'_>, sync: &Sync, options: Options, report: &mut Report<'_>) -> Result<()> {
+async fn fetch(
+    trees: &Trees<'_>,
+    sync: &Sync,
+    journal: &Journal,
+    actions: impl Stream<Item = Result<Action>>,
+    deletes: bool,
+    report: &mut Report<'_>,
+) -> Result<()> {
     let local = trees.local;
     // A dry run never looks into a target that does not exist yet.
     let root = if sync.dry_run && !local.exists() { Path::new(".") } else { local };
     let open = || Folder::open(root).with_context(|| format!("open {}", local.display()));
     let client = trees.client.limited(sync.transfer.bwlimit);
-    let pull = Pull::new(&client, trees.prefix, open()?, sync.dry_run, report.bar.clone(), trees.warnings);
+    let edits = LocalEdits::new(&client, local, trees.prefix, journal, sync.force);
+    let pull =
+        Pull::new(&client, trees.prefix, open()?, &edits, sync.dry_run, report.bar.clone(), trees.warnings);
+    let actions = actions.and_then(|action| pull.spare_edit(action, deletes));
     let act = |action: Result<_>| {
         let begun = action.map(|action| pull.act(action));
         async { Ok(begun?.await) }
     };
-    let mut fetched = record(report, trees.actions(options).map(act).buffer_unordered(TRANSFERS)).await;
+    let mut fetched = record(report, actions.map(act).buffer_unordered(TRANSFERS)).await;
     if fetched.is_ok() {
         let deferred = futures::stream::iter(pull.take_deferred()).map(Ok);
         fetched = record(report, deferred.map(act).buffer_unordered(TRANSFERS)).await;

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, SkipReason};
-use kepler_local::platform::{HAS_LINKS, names};
+use kepler_local::platform::{HAS_LINKS, files, names};
 use kepler_transfer::stage::is_partial;
 use tokio::sync::mpsc::{Receiver, channel};
 
 use super::focus::Focus;
 use crate::exclude::Filter;
-use crate::ignore_files::IgnoreFiles;
+use crate::ignore_files::{self, IgnoreFiles};
 
 /// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;
@@ -22,16 +22,32 @@ const AHEAD: usize = 1024;
 /// Walks a tree on a thread of its own, without following links. Only the listings of the folders on the current path are
 /// kept in memory.
 pub fn walk(root: PathBuf, filter: Filter, boundary: Boundary) -> Receiver<Item> {
-    walk_within(root, filter, boundary, Focus::everything())
+    spawn(Command::OneWaySync, root, filter, boundary, Focus::everything())
 }
 
-/// Like [`walk`], for the paths in `focus` and the folders above them.
+/// Like [`walk`], for the paths in `focus` and the folders above them. The items have no change times.
 pub fn walk_within(root: PathBuf, filter: Filter, boundary: Boundary, focus: Focus) -> Receiver<Item> {
+    spawn(Command::TwoWaySync, root, filter, boundary, focus)
+}
+
+/// Has the filter read the ignore files of a tree. It looks at no other file.
+pub async fn read_ignore_files(root: PathBuf, filter: Filter, boundary: Boundary) {
+    let mut items = spawn(Command::ReadIgnoreFiles, root, filter, boundary, Focus::everything());
+    while items.recv().await.is_some() {}
+}
+
+fn spawn(
+    command: Command,
+    root: PathBuf,
+    filter: Filter,
+    boundary: Boundary,
+    focus: Focus,
+) -> Receiver<Item> {
     let (sender, items) = channel(AHEAD);
     std::thread::spawn(move || {
         let send = &mut |item| sender.blocking_send(item).map_err(|_| ClosedChannel);
         // The sync may have ended early.
-        let _ = Walk { command: Command::Sync, filter, boundary, focus, send }.top(&root);
+        let _ = Walk { command, filter, boundary, focus, send }.top(&root);
     });
     items
 }
@@ -52,10 +68,13 @@ pub fn walk_for_put(
     let _ = Walk { command: Command::Put, filter, boundary, focus: Focus::everything(), send }.top(root);
 }
 
+/// All but `Put` list links as links, and leave out partial downloads and files that are deleted during the walk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Command {
-    /// Lists links as links. Leaves out partial downloads, and files that are deleted during the walk.
-    Sync,
+    OneWaySync,
+    TwoWaySync,
+    /// Lists only folders and ignore files.
+    ReadIgnoreFiles,
     /// Follows links on Unix.
     Put,
 }
@@ -83,19 +102,19 @@ impl Walk<'_> {
     }
 
     fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), ClosedChannel> {
-        let is_sync = self.command == Command::Sync;
+        let is_sync = self.command != Command::Put;
         let follows_links = HAS_LINKS && !is_sync;
         if follows_links && is_loop(folder, path) {
             return self.unreadable(path.to_vec(), &"a loop: the link leads to a folder that contains it");
         }
-        let entries = match entries(folder, follows_links) {
+        let entries = match entries(folder, follows_links, self.command != Command::ReadIgnoreFiles) {
             Ok(entries) => entries,
             Err(error) => return self.unreadable(path.to_vec(), &error),
         };
-        if let Some(files) = &self.filter.ignore_files {
+        if let Some(rules) = &self.filter.ignore_files {
             let has =
                 |name: &str| entries.binary_search_by(|(it, _)| it.as_slice().cmp(name.as_bytes())).is_ok();
-            if let Err(error) = files.enter(&String::from_utf8_lossy(path), folder, has) {
+            if let Err(error) = rules.enter(&String::from_utf8_lossy(path), folder, has) {
                 return self.unreadable(path.to_vec(), &error);
             }
         }
@@ -122,7 +141,11 @@ impl Walk<'_> {
                 let target =
                     if HAS_LINKS && found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
                 let target = target.map(|target| target.into_os_string().into_encoded_bytes());
-                Ok(Item::local(path.clone(), &found, target))
+                let mut item = Item::local(path.clone(), &found, target);
+                if self.command == Command::OneWaySync && found.is_file() {
+                    item.changed = files::change_time(&place, &found);
+                }
+                Ok(item)
             });
             match item {
                 Ok(item) if (item.kind == Kind::Folder) == is_folder => {
@@ -155,6 +178,7 @@ impl Walk<'_> {
             path,
             kind: Kind::Unreadable(why.to_string()),
             mtime: None,
+            changed: None,
             mode: None,
             version: None,
         })
@@ -169,12 +193,15 @@ fn is_loop(folder: &Path, path: &[u8]) -> bool {
 }
 
 /// The stored and local names in a folder, sorted. Folders get a slash, which is where they sort among whole paths.
-fn entries(folder: &Path, follows_links: bool) -> io::Result<Vec<(Vec<u8>, OsString)>> {
+fn entries(folder: &Path, follows_links: bool, lists_files: bool) -> io::Result<Vec<(Vec<u8>, OsString)>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let mut name = names::stored(&entry.file_name());
         let kind = entry.file_type()?;
+        if !lists_files && !kind.is_dir() && entry.file_name() != ignore_files::NAME {
+            continue;
+        }
+        let mut name = names::stored(&entry.file_name());
         if kind.is_dir() || (follows_links && kind.is_symlink() && entry.path().is_dir()) {
             name.push(b'/');
         }

@@ -6,11 +6,14 @@
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::fmt;
+use std::rc::Rc;
 
 use kepler_local::boundary::Stop;
 use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::platform::HAS_LINKS;
 use kepler_protocol::name::Name;
+
+use crate::journal::Journal;
 
 /// Something to do at the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +70,7 @@ pub enum NextSide {
     Both,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Options {
     /// Delete what is not in the source.
     pub delete: bool,
@@ -75,6 +78,8 @@ pub struct Options {
     pub max_delete: Option<u64>,
     /// Compare contents even if size and time are equal.
     pub checksum: bool,
+    /// Without it, files of the same size and time are equal. With it, they are compared unless it vouches for them.
+    pub journal: Option<Rc<Journal>>,
     /// Keep files that are newer in the target.
     pub update: bool,
     /// The folder of the store. A local item that could not be stored there is never deleted for being absent.
@@ -198,7 +203,10 @@ impl Merge {
     fn delete(&mut self, item: &Item) -> Action {
         if self.options.max_delete == Some(0) && self.options.delete {
             self.keep(item);
-            return Action::Fail(item.clone(), "not deleted: --max-delete is reached".to_owned());
+            return Action::Fail(
+                item.clone(),
+                "not deleted: the source has lost more files during the sync".to_owned(),
+            );
         }
         self.options.max_delete = self.options.max_delete.map(|left| left.saturating_sub(1));
         Action::Delete(item.clone())
@@ -287,10 +295,11 @@ impl Merge {
                 Some(Action::LeaveOut(item.clone(), Reason::Newer))
             }
             (Kind::File { size, .. }, Kind::File { size: there_size, .. }) if size == there_size => {
-                match item.is_as_old_as(there) && item.time_and_mode_match(there) && !self.options.checksum {
-                    true => None,
-                    false => write(false),
-                }
+                let is_equal = item.is_as_old_as(there)
+                    && item.time_and_mode_match(there)
+                    && !self.options.checksum
+                    && self.options.journal.as_ref().is_none_or(|journal| journal.vouches_for(item, there));
+                if is_equal { None } else { write(false) }
             }
             (Kind::Link(to), Kind::Link(there_to)) if to == there_to && item.time_and_mode_match(there) => {
                 None

@@ -15,6 +15,8 @@ use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_requests::Client;
 use kepler_requests::login::user_folder;
 
+use crate::journal;
+
 /// The cluster that a sync started with.
 pub struct ClusterPairing<'a> {
     client: &'a Client,
@@ -92,13 +94,20 @@ impl<'a> ClusterPairing<'a> {
         }
     }
 
+    /// The journal of this pair of folders. Each cluster has its own, since it has not had the files of another.
+    pub fn journal(&self) -> Option<PathBuf> {
+        let cluster = self.cluster.as_deref().unwrap_or("unknown");
+        Some(journal::folder()?.join(format!("{}-{cluster}", self.key()?)))
+    }
+
     /// The file that lists the clusters of this pair of folders, one per line.
     fn record(&self) -> Option<PathBuf> {
+        Some(user_folder("XDG_STATE_HOME", ".local/state").ok()?.join("sync").join(self.key()?.to_string()))
+    }
+
+    fn key(&self) -> Option<ChunkId> {
         let local = self.local.canonicalize().ok()?;
-        let key = ChunkId::of(
-            Codec::Raw,
-            &[local.as_os_str().as_encoded_bytes(), b"\0", self.prefix.as_bytes()].concat(),
-        );
-        Some(user_folder("XDG_STATE_HOME", ".local/state").ok()?.join("sync").join(key.to_string()))
+        let pair = [local.as_os_str().as_encoded_bytes(), b"\0", self.prefix.as_bytes()].concat();
+        Some(ChunkId::of(Codec::Raw, &pair))
     }
 }

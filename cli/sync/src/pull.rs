@@ -13,17 +13,19 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
-use kepler_local::platform::HAS_LINKS;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
+use kepler_local::platform::{HAS_LINKS, files};
 use kepler_local::restore::restore;
 use kepler_local::tree_writer::{OpenFolders, PendingFolders};
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
+use kepler_terminal::report::ends_all;
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
@@ -31,6 +33,7 @@ use kepler_transfer::download::{Options, Source};
 use kepler_transfer::stage::{Target, is_partial, stage, sweep};
 
 use super::Change;
+use super::local_edits::LocalEdits;
 use super::merge::{Action, Reason};
 
 /// Updates a local folder from one of the store.
@@ -38,6 +41,7 @@ pub struct Pull<'a> {
     client: &'a Client,
     /// What the names in the store start with.
     prefix: &'a str,
+    edits: &'a LocalEdits<'a>,
     dry_run: bool,
     bar: ProgressBar,
     warnings: &'a Warnings,
@@ -59,6 +63,7 @@ impl<'a> Pull<'a> {
         client: &'a Client,
         prefix: &'a str,
         root: Folder,
+        edits: &'a LocalEdits<'a>,
         dry_run: bool,
         bar: ProgressBar,
         warnings: &'a Warnings,
@@ -66,6 +71,7 @@ impl<'a> Pull<'a> {
         Self {
             client,
             prefix,
+            edits,
             dry_run,
             bar,
             warnings,
@@ -75,6 +81,23 @@ impl<'a> Pull<'a> {
             blocked: RefCell::default(),
             is_retry: Cell::new(false),
             broken: RefCell::default(),
+        }
+    }
+
+    /// Turns an action into a failure if it would put a link or a folder in the place of a local edit. `deletes` tells whether
+    /// the sync deletes what the source lacks.
+    pub async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
+        let replaced = match &action {
+            Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
+                over
+            }
+            Action::Delete(item) if !deletes => item,
+            _ => return Ok(action),
+        };
+        match self.edits.check(replaced).await {
+            Ok(_) => Ok(action),
+            Err(error) if ends_all(&error) => Err(error),
+            Err(error) => Ok(Action::Fail(replaced.clone(), format!("{error:#}"))),
         }
     }
 
@@ -107,7 +130,7 @@ impl<'a> Pull<'a> {
                 let reason = "symbolic links are not created on this system".to_owned();
                 Ok(RemainingWork::Over(Some(Change::LeftOut { name: item.name(), reason })))
             }
-            Action::Write { item, over, differs } => self.write(item, over.as_ref(), *differs),
+            Action::Write { item, over, .. } => self.write(item, over.as_ref()),
             Action::Keep(item) => {
                 self.pending.borrow_mut().restore_later(&item.path, item.mode, item.mtime);
                 Ok(RemainingWork::Over(None))
@@ -118,7 +141,7 @@ impl<'a> Pull<'a> {
         }
     }
 
-    fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<RemainingWork> {
+    fn write(&self, item: &Item, over: Option<&Item>) -> Result<RemainingWork> {
         if self.blocked.borrow().as_ref().is_some_and(|folder| item.path.starts_with(folder)) {
             // On a retry, the folder's error stands for its contents.
             self.deferred.borrow_mut().extend((!self.is_retry.get()).then(|| item.clone()));
@@ -130,8 +153,7 @@ impl<'a> Pull<'a> {
         if self.dry_run && !matches!(item.kind, Kind::File { .. }) {
             return Ok(RemainingWork::Over(change));
         }
-        if self.dry_run && differs {
-            self.warn_if_older(item, over);
+        if self.dry_run && over.is_none() {
             return Ok(RemainingWork::Over(change));
         }
         let (folder, base) = self.place(item)?;
@@ -230,8 +252,13 @@ impl<'a> Pull<'a> {
         let name = format!("{}{}", self.prefix, item.text()?).parse()?;
         let remote = Remote::new(name, item.version.clone(), root, size);
         let base = &names::local(split(&item.path).1)?;
-        if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
-            if over.is_some_and(|over| item.time_and_mode_match(over)) {
+        let read_at = SystemTime::now();
+        if let Some(over) = over
+            && !differs
+            && is_same(self.client, &remote, size, folder.read(base)?).await?
+        {
+            self.edits.journal.note_read(over, item, read_at);
+            if item.time_and_mode_match(over) {
                 return Ok(None);
             }
             if !self.dry_run {
@@ -239,6 +266,10 @@ impl<'a> Pull<'a> {
             }
             return Ok(Some(Change::Written { name: item.name(), size: 0 }));
         }
+        let replaceable = match over {
+            Some(over) => self.edits.check(over).await?,
+            None => None,
+        };
         if !self.dry_run {
             // Without a stored mode, a private file that is replaced stays private.
             let replaced = over.filter(|over| matches!(over.kind, Kind::File { .. }));
@@ -250,7 +281,14 @@ impl<'a> Pull<'a> {
             let fetched = fetched.inspect_err(|_| self.broken.borrow_mut().extend([root]))?;
             // Windows replaces no file that is open, so it is closed here.
             if let Some(old) = similar {
-                self.warnings.add_unstored_metadata(&old, &item.name());
+                fetched.inherit(&old).context("keep its group and extended attributes")?;
+                if files::has_other_links(&old.metadata()?) {
+                    self.warnings.add(Warning::HardLink, &item.name());
+                }
+            }
+            if let Some(Err(error)) = replaceable.map(|file| file.confirm()) {
+                fetched.give_up()?;
+                return Err(error);
             }
             match fetched.publish(base, over.is_some()) {
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {
@@ -262,6 +300,9 @@ impl<'a> Pull<'a> {
             if !fetched.has_mode {
                 self.warnings.add(Warning::ModeNotSet, &item.name());
             }
+            // Windows has the file's last change time only once it is closed.
+            drop(fetched);
+            self.edits.note_download(item).await;
         }
         self.warn_if_older(item, over);
         Ok(Some(written(item)))
@@ -343,7 +384,7 @@ mod tests {
     fn item(path: &str, mode: Option<u32>) -> Item {
         let kind =
             if path.is_empty() || path.ends_with('/') { Kind::Folder } else { Kind::Link(b"to".to_vec()) };
-        Item { path: path.as_bytes().to_vec(), kind, mtime: None, mode, version: None }
+        Item { path: path.as_bytes().to_vec(), kind, mtime: None, changed: None, mode, version: None }
     }
 
     fn set_mode(path: &Path, mode: u32) {
@@ -367,10 +408,13 @@ mod tests {
         let client = Client::new(&Login { url: "http://127.0.0.1:1".to_owned(), ..Login::default() })
             .expect("an address");
         let warnings = Warnings::default();
+        let journal = crate::journal::Journal::default();
+        let edits = LocalEdits::new(&client, root.path(), "", &journal, false);
         let pull = Pull::new(
             &client,
             "",
             Folder::open(root.path()).expect("open"),
+            &edits,
             false,
             ProgressBar::hidden(),
             &warnings,

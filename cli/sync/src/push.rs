@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
@@ -19,6 +20,7 @@ use kepler_transfer::upload::{Condition, Reuse, Source, Turn, Upload, content_ty
 
 use super::Change;
 use super::damage::is_damaged;
+use super::journal::Journal;
 use super::merge::Action;
 
 /// Updates a folder of the store from a local one.
@@ -31,7 +33,10 @@ pub struct Push<'a> {
     /// What the names in the store begin with.
     pub prefix: &'a str,
     pub durability: api::Durability,
+    pub journal: &'a Journal,
     pub dry_run: bool,
+    /// Whether an older file replaces a newer one that this folder has never had.
+    pub force: bool,
     /// Whether contents are compared even if size and time are equal.
     pub checksum: bool,
     /// Whether the cluster may have lost chunks, so that each stored file has to be checked.
@@ -86,10 +91,16 @@ impl Push<'_> {
             Kind::File { size, .. } => (Source::File(place.clone()), *size),
             _ => (Source::NOTHING, 0),
         };
-        let differs = differs || (size > 0 && self.is_damaged(item, &name).await);
+        let is_file = matches!(item.kind, Kind::File { .. });
+        let is_damaged = !differs && size > 0 && self.is_damaged(item, &name).await;
+        let differs = differs || is_damaged;
         if !differs
             && !self.checksum
-            && over.is_some_and(|over| item.is_as_old_as(over) && item.time_and_mode_match(over))
+            && over.is_some_and(|over| {
+                item.is_as_old_as(over)
+                    && item.time_and_mode_match(over)
+                    && self.journal.vouches_for(item, over)
+            })
         {
             return Ok(None);
         }
@@ -105,13 +116,20 @@ impl Push<'_> {
             let flushed = tokio::task::spawn_blocking(move || flush::path(&path)).await?;
             flushed.with_context(|| format!("flush {}", place.display()))?;
         }
+        let read_at = SystemTime::now();
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind
             && let stored = Remote::new(name.clone(), over.version.clone(), root, size)
             && is_same(self.client, &stored, size, open(&place)?).await?
         {
+            self.journal.note_read(item, over, read_at);
             return self.update_time_and_mode(item, over, name).await;
         }
+        ensure!(
+            self.force || is_damaged || !over.is_some_and(|over| self.is_newer_work(over, item)),
+            "{name}: the store has a newer file, which this folder has never had: add --update to keep it, or --force \
+             to replace it"
+        );
         let size = if self.dry_run {
             size
         } else {
@@ -127,13 +145,26 @@ impl Push<'_> {
             };
             // The file may have changed since the walk saw it.
             let attributes = |now: &_| with_mode(Item::local(Vec::new(), now, None)).attributes();
-            store_described(self.client, &upload, attributes, &self.bar).await?.size
+            let receipt = store_described(self.client, &upload, attributes, &self.bar).await?;
+            if is_file {
+                let kind = Kind::File { size: receipt.size, cid: Some(receipt.cid) };
+                let stored = Item { kind, version: Some(receipt.version), ..item.clone() };
+                self.journal.note_read(item, &stored, read_at);
+            }
+            receipt.size
         };
         if over.is_some_and(|over| item.is_older_file_than(over)) {
             self.warnings.add(Warning::ReplacedNewer, &item.name());
         }
         // The top folder is not counted as a change.
         Ok((!is_top).then(|| Change::Written { name: item.name(), size }))
+    }
+
+    /// Whether a stored file is newer than the local one, and came from elsewhere. Going back to an older file of one's own
+    /// is no accident.
+    fn is_newer_work(&self, stored: &Item, local: &Item) -> bool {
+        let Kind::File { cid: Some(cid), .. } = stored.kind else { return false };
+        local.is_older_file_than(stored) && !self.journal.has_content(&stored.path, cid)
     }
 
     /// Whether the stored file is known to be damaged. A check that fails is no reason to send or fail an unchanged file.

@@ -10,7 +10,7 @@ use futures::stream::LocalBoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
 use kepler_local::boundary::Boundary;
-use kepler_local::item::{Item, Kind};
+use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_requests::Client;
 use kepler_requests::given::no_such;
 use kepler_terminal::warnings::{Warning, Warnings};
@@ -19,9 +19,15 @@ use super::merge::{Action, Merge, NextSide, Options};
 use super::pairing::ClusterPairing;
 use super::{local, remote};
 use crate::exclude::Filter;
-use crate::ignore_files::is_ignore_file;
+use crate::ignore_files::{is_ignore_file, is_metadata};
 
 type Items<'a> = LocalBoxStream<'a, Result<Item>>;
+
+/// The most actions that a survey keeps. With more, the sync reads both sides again.
+const MAX_PLANNED: usize = 50_000;
+
+/// The same for writes. A plan that takes long would meet files that have changed since.
+const MAX_PLANNED_WRITES: usize = 1_000;
 
 /// A local folder and a folder of the store.
 pub struct Trees<'a> {
@@ -38,9 +44,9 @@ pub struct Trees<'a> {
 }
 
 /// What `--delete` would do.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Survey {
-    /// Files and links in the source.
+    /// Files and links in the source, without the notes that a file manager leaves even in an empty mount point.
     pub source_files: u64,
     /// Files and links in the target.
     pub target_files: u64,
@@ -48,6 +54,8 @@ pub struct Survey {
     pub deleted_files: u64,
     /// All deletions, folders included.
     pub deletions: u64,
+    /// All actions, unless they are too many.
+    pub plan: Option<Vec<Action>>,
 }
 
 impl Trees<'_> {
@@ -55,8 +63,7 @@ impl Trees<'_> {
     /// the local walk, and must not pass a name that is ignored.
     pub async fn read_ignore_files(&self) -> BTreeMap<String, String> {
         let Some(files) = &self.filter.ignore_files else { return BTreeMap::new() };
-        let mut items = local::walk(self.local.to_owned(), self.filter.clone(), self.boundary.clone());
-        while items.recv().await.is_some() {}
+        local::read_ignore_files(self.local.to_owned(), self.filter.clone(), self.boundary.clone()).await;
         files.problems()
     }
 
@@ -72,20 +79,33 @@ impl Trees<'_> {
         let source_files = Cell::new(0);
         let target_files = Cell::new(0);
         let (source, target) = self.read(true);
-        let source =
-            source.inspect_ok(|item| source_files.set(source_files.get() + u64::from(is_file(item))));
+        let source = source.inspect_ok(|item| {
+            let is_note = item.text().is_ok_and(|path| is_metadata(path) || is_ignore_file(path));
+            source_files.set(source_files.get() + u64::from(is_file(item) && !is_note));
+        });
         let target = target.inspect_ok(|item| {
             target_files.set(target_files.get() + u64::from(is_file(item)));
-            bar.set_length(target_files.get());
-            bar.set_position(target_files.get());
+            if !bar.is_hidden() {
+                bar.set_length(target_files.get());
+                bar.set_position(target_files.get());
+            }
         });
         let mut actions = pin!(merge(source, target, Merge::new(Options { max_delete: None, ..options })));
         let mut deleted_files = 0;
         let mut deletions = 0;
+        let mut writes = 0;
+        let mut plan = Some(Vec::new());
         while let Some(action) = actions.try_next().await? {
-            if let Action::Delete(item) = action {
-                deleted_files += u64::from(is_file(&item));
+            if let Action::Delete(item) = &action {
+                deleted_files += u64::from(is_file(item));
                 deletions += 1;
+            }
+            writes += usize::from(matches!(action, Action::Write { .. }));
+            match &mut plan {
+                Some(planned) if planned.len() < MAX_PLANNED && writes <= MAX_PLANNED_WRITES => {
+                    planned.push(action)
+                }
+                _ => plan = None,
             }
         }
         Ok(Survey {
@@ -93,6 +113,7 @@ impl Trees<'_> {
             target_files: target_files.get(),
             deleted_files,
             deletions,
+            plan,
         })
     }
 
@@ -105,9 +126,9 @@ impl Trees<'_> {
     fn read(&self, delete: bool) -> (Items<'_>, Items<'_>) {
         let on_disk = if self.push || self.local.exists() {
             let mut items = local::walk(self.local.to_owned(), self.filter.clone(), self.boundary.clone());
-            self.warnings.clear(Warning::UnusedIgnoreFile);
+            self.warnings.clear(Warning::Ignored);
             let items = futures::stream::poll_fn(move |context| items.poll_recv(context));
-            items.inspect(|item| self.warn_of_ignore_file(item)).map(Ok).boxed_local()
+            items.inspect(|item| self.count_if_ignored(item)).map(Ok).boxed_local()
         } else {
             // A dry run does not create the target.
             futures::stream::empty().boxed_local()
@@ -116,10 +137,10 @@ impl Trees<'_> {
         if self.push { (on_disk, self.stored(false)) } else { (self.stored(delete), on_disk) }
     }
 
-    fn warn_of_ignore_file(&self, item: &Item) {
-        let is_unused = self.push && self.filter.ignore_files.is_none();
-        if is_unused && item.text().is_ok_and(is_ignore_file) {
-            self.warnings.add(Warning::UnusedIgnoreFile, &item.name());
+    fn count_if_ignored(&self, item: &Item) {
+        let is_left_out = self.push && item.kind == Kind::Skipped(SkipReason::Excluded);
+        if is_left_out && self.filter.ignoring_folder(&item.name()).is_some() {
+            self.warnings.add(Warning::Ignored, &item.name());
         }
     }
 

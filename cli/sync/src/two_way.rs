@@ -16,7 +16,7 @@ mod state;
 mod status;
 mod transfers;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -43,6 +43,7 @@ use super::focus::lineage;
 use crate::exclude::{Filter, Pattern};
 use crate::flags::{Resumption, Sync};
 use crate::ignore_files::IgnoreFiles;
+use crate::journal;
 
 /// What a folder is synchronized with, and how.
 #[derive(Clone)]
@@ -196,9 +197,14 @@ async fn attempt(
 /// Excludes the sync's state, the saved login, and the file that takes this program's output. Others could otherwise read
 /// or replace the login, and each upload of the output would add a line to it.
 fn without_own_files(filter: Filter, root: &Path) -> Result<Filter> {
-    let mut filter = filter.always_excluding(home::FOLDER)?;
+    let filter = filter.always_excluding(home::FOLDER)?;
     let folders = [user_folder("XDG_CONFIG_HOME", ".config"), user_folder("XDG_STATE_HOME", ".local/state")];
-    for own in folders.into_iter().flatten().chain(desktop::output_files()) {
+    without(filter, root, folders.into_iter().flatten().chain(desktop::output_files()))
+}
+
+/// Excludes those of `places` that lie below `root`.
+fn without(mut filter: Filter, root: &Path, places: impl IntoIterator<Item = PathBuf>) -> Result<Filter> {
+    for own in places {
         let path = Home::of(&own)?.root.strip_prefix(root).ok().and_then(names::stored_path);
         if let Some(path) = path.filter(|path| !path.is_empty()) {
             filter = filter.always_excluding(&format!("/{}", globset::escape(&path)))?;
@@ -207,12 +213,15 @@ fn without_own_files(filter: Filter, root: &Path) -> Result<Filter> {
     Ok(filter)
 }
 
-/// `filter` for a one-way sync of `local`, which must neither copy nor delete the state of a two-way sync.
+/// `filter` for a one-way sync of `local`, which must neither copy nor delete the state of a two-way sync, nor the journals
+/// that it is writing.
 ///
 /// # Errors
 /// The working directory cannot be read.
 pub fn sparing_state(filter: Filter, local: &Path) -> Result<Filter> {
-    if Home::of(local)?.database().exists() { filter.always_excluding(home::FOLDER) } else { Ok(filter) }
+    let home = Home::of(local)?;
+    let filter = without(filter, &home.root, journal::folder())?;
+    if home.database().exists() { filter.always_excluding(home::FOLDER) } else { Ok(filter) }
 }
 
 /// The flags that need no node: see [`Sync::is_control`].

@@ -11,7 +11,7 @@ use kepler_local::platform::files;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::output::Output;
+use crate::output::{Output, count};
 
 /// The most names of one kind that are kept for `--json`.
 const KEPT: usize = 1000;
@@ -34,8 +34,8 @@ pub enum Warning {
     ModeNotSet,
     /// The node could not tell whether the stored file is damaged.
     NotChecked,
-    /// It is a `.keplerignore` whose rules were not applied.
-    UnusedIgnoreFile,
+    /// It was not uploaded, because a `.keplerignore` lists it.
+    Ignored,
 }
 
 /// The warnings of one command.
@@ -79,8 +79,8 @@ impl Warnings {
     /// # Errors
     /// Standard output is closed.
     pub fn print(&self, output: &Output) -> Result<()> {
+        self.note(output);
         for (warning, names) in self.0.borrow().iter() {
-            output.note(&describe(*warning, names));
             for name in names.first.iter().filter(|_| output.is_json()) {
                 let line = match warning {
                     Warning::Conflict => json!({ "type": "conflict", "name": name }),
@@ -92,9 +92,14 @@ impl Warnings {
         Ok(())
     }
 
-    /// Prints only the text form, for commands whose JSON output has a single shape.
+    /// Prints only to standard error, for commands whose JSON output has a single shape.
     pub fn note(&self, output: &Output) {
-        self.0.borrow().iter().for_each(|(warning, names)| output.note(&describe(*warning, names)));
+        for (warning, names) in self.0.borrow().iter() {
+            output.note(&describe(*warning, names));
+            if *warning == Warning::Ignored && output.is_json() {
+                output.warn(&json!({ "type": "ignored", "paths": names.count }), "");
+            }
+        }
     }
 }
 
@@ -111,9 +116,10 @@ fn describe(warning: Warning, names: &Names) -> String {
         Warning::ReplacedNewer => {
             format!("warning: older files replace newer ones: {list}; --update keeps the newer file")
         }
-        Warning::UnusedIgnoreFile => {
-            format!("warning: ignored files are uploaded too, unless you give --keplerignore: {list}")
-        }
+        Warning::Ignored => format!(
+            "left out {} by .keplerignore: {list}; --no-keplerignore uploads them",
+            count(names.count as u64, "path")
+        ),
         Warning::HardLink => format!("warning: hard links become separate files: {list}"),
         Warning::ExtendedAttributes => format!("warning: extended attributes and ACLs are not kept: {list}"),
         Warning::ModeNotSet => format!("warning: the disk did not accept the permissions of: {list}"),

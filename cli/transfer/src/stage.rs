@@ -13,8 +13,8 @@ use std::io::{self, ErrorKind, Write as _};
 use anyhow::{Context as _, Result, bail};
 use bytesize::ByteSize;
 use indicatif::ProgressBar;
-use kepler_local::platform::flush;
 use kepler_local::platform::folder::Folder;
+use kepler_local::platform::{files, flush};
 use kepler_local::restore::{partial_mode, restore};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::Time;
@@ -70,6 +70,15 @@ impl StagedDownload<'_> {
             let _ = self.folder.remove(&self.partial);
         }
         renamed
+    }
+
+    /// Gives the file the group and the extended attributes, with the access list, of the one that it is to replace.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn inherit(&self, old: &File) -> io::Result<()> {
+        files::take_group(&self.file, &old.metadata()?)?;
+        files::copy_extended_attributes(old, &self.file).map(drop)
     }
 
     /// Removes the file.

@@ -39,7 +39,7 @@ pub use self::parts::LARGE;
 pub use self::patch::Reuse;
 pub use self::request::{Change, OversizedBodyError, Request};
 use self::snapshot::ChangedFileError;
-pub use self::source::Source;
+pub use self::source::{EmptyPipeError, Source};
 pub use self::unanswered::UnansweredAttempts;
 use crate::remote::Remote;
 
@@ -66,6 +66,8 @@ pub struct Upload {
     pub turn: Option<Arc<Turn>>,
     /// Whether a quota is expected to refuse it. Its body then waits for that refusal, however small it is.
     pub lacks_room: bool,
+    /// Whether [`store`] fails with [`EmptyPipeError`] if standard input, a pipe or a device has no bytes.
+    pub refuses_empty_pipe: bool,
 }
 
 impl Upload {
@@ -82,6 +84,7 @@ impl Upload {
             unanswered: None,
             turn: None,
             lacks_room: false,
+            refuses_empty_pipe: false,
         }
     }
 
@@ -112,6 +115,9 @@ pub async fn store_described(
     let mut upload = upload.clone();
     if let Source::Stdin = upload.source {
         upload.source = Source::piped().await?;
+        if upload.refuses_empty_pipe && matches!(&upload.source, Source::Bytes(bytes) if bytes.is_empty()) {
+            bail!(EmptyPipeError);
+        }
     }
     let mut stable = Stable::default();
     loop {

@@ -60,17 +60,3 @@ rm a/anna/scan*
 once a
 [ "$(count_of anna/scan)" = 0 ]
 ok 'files that came and went between single runs are no mass deletion'
-
-mkdir -p tree/app
-echo '*.env' >tree/app/.keplerignore
-echo secret | tee tree/app/a.env >tree/b.env
-kepler sync tree kepler:anna/all 2>&1 | grep 'uploaded too.*app/.keplerignore'
-kepler put -r tree anna/put-all 2>&1 | grep 'uploaded too.*app/.keplerignore'
-[ "$(count_of anna/all/) $(count_of anna/put-all/)" = '3 3' ]
-kepler sync tree kepler:anna/some --keplerignore --quiet
-kepler put -r tree anna/put-some --keplerignore --quiet
-[ "$(count_of anna/some/) $(count_of anna/some/app/a.env) $(count_of anna/put-some/)" = '2 0 2' ]
-rm tree/app/a.env tree/b.env
-kepler sync tree kepler:anna/all --keplerignore --delete --force --quiet
-[ "$(count_of anna/all/app/a.env) $(count_of anna/all/b.env)" = '1 0' ]
-ok 'one-way uploads warn of a .keplerignore, and on request neither send nor delete what it lists'

@@ -71,7 +71,15 @@ fn compare(desk: &Desk, seed: u64) -> Result<()> {
         // Up, with rules. The store is then fetched whole, to see what it holds.
         let flags = draw_flags(&mut rng, &top)?;
         both(desk, &flags, [&source, &store], [&source, &up])?;
-        ensure!(run(desk, &binary("kepler"), &["--delete".to_owned()], ["sync", &store, &mirror])?, "fetch");
+        ensure!(
+            run(
+                desk,
+                &binary("kepler"),
+                &["--delete", "--force"].map(str::to_owned),
+                ["sync", &store, &mirror]
+            )?,
+            "fetch"
+        );
         equal(&top, "mirror", "up").with_context(|| format!("round {round}, up, {flags:?}"))?;
 
         // Down, with other rules.
@@ -85,7 +93,10 @@ fn compare(desk: &Desk, seed: u64) -> Result<()> {
 
 /// Runs both programs, which must agree on success.
 fn both(desk: &Desk, flags: &[String], ours: [&str; 2], theirs: [&str; 2]) -> Result<()> {
-    let kepler = run(desk, &binary("kepler"), flags, ["sync", ours[0], ours[1]])?;
+    // The rules may exclude every file of the source.
+    let force = flags.contains(&"--delete".to_owned()).then(|| "--force".to_owned());
+    let our_flags: Vec<String> = flags.iter().cloned().chain(force).collect();
+    let kepler = run(desk, &binary("kepler"), &our_flags, ["sync", ours[0], ours[1]])?;
     let rsync = run(desk, Path::new("rsync"), flags, ["-a", theirs[0], theirs[1]])?;
     ensure!(kepler == rsync, "{ours:?} {flags:?}: kepler succeeded: {kepler}, rsync: {rsync}");
     Ok(())

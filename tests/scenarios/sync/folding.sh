@@ -46,6 +46,19 @@ once usb/b a
 [ "$(modes a | xargs)" = 'Docs 755 Docs/file 644 NOTE 640' ]
 ok 'case-only renames go both ways, and a save keeps the stored mode'
 
+# save_vaults TEXT: as an encrypted container does, this keeps the size and the time.
+save_vaults() { echo "$1" | tee usb/b/replaced >usb/b/deleted && touch --date 2020-01-01 usb/b/{replaced,deleted}; }
+save_vaults old
+once usb/b a
+save_vaults new
+echo theirs >a/replaced
+rm a/deleted
+once a usb/b a
+[ "$(cat a/replaced a/replaced\ \(conflict* a/deleted | xargs)" = 'theirs new new' ]
+rm a/replaced* a/deleted
+once a usb/b
+ok 'an edit that keeps its size and time is neither replaced nor deleted'
+
 mkdir -p a/may/sub
 echo photo >a/may/sub/file
 once a usb/b

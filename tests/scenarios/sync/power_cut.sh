@@ -88,6 +88,17 @@ once disk/laptop desktop
 umount /proc/stat
 ok 'a save that a power cut has damaged before any scan is sent only if the user says so'
 
+cp desktop/many/9.jpg good
+: >disk/laptop/many/9.jpg
+sync disk/laptop/many/9.jpg
+echo unseen >>disk/laptop/many/9.jpg
+cut_power
+refuses 'unplugged disk may have damaged 1 file' once disk/laptop
+kepler sync --resume keep disk/laptop
+once disk/laptop
+cmp good disk/laptop/many/9.jpg
+ok 'so is a save on a disk that was unplugged while the machine kept running'
+
 cp -r desktop/equal disk/source
 kepler sync disk/source kepler:one-way --quiet
 cut_power

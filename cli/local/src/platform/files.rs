@@ -8,6 +8,8 @@ use std::os::unix::fs::{
 };
 use std::path::Path;
 
+use kepler_protocol::file_meta::Time;
+
 /// The permission bits, with setuid, setgid and sticky; `None` on a system without them.
 pub fn mode(found: &Metadata) -> Option<u32> {
     Some(found.mode() & 0o7777)
@@ -72,6 +74,11 @@ pub fn folder_id(of: &Metadata) -> Option<String> {
 /// Differs after any change to the file at `path`, even one that keeps its size and modification time.
 pub fn change_mark(_path: &Path, found: &Metadata) -> Option<String> {
     identity(found)
+}
+
+/// When the content or the metadata of the file at `path` last changed. No program can set this time.
+pub fn change_time(_path: &Path, found: &Metadata) -> Option<Time> {
+    Time::new(found.ctime(), found.ctime_nsec().try_into().ok()?)
 }
 
 /// When the content or the metadata last changed, in seconds since 1970.

@@ -25,6 +25,7 @@ fn item(text: &str) -> Item {
         path: path.as_bytes().to_vec(),
         kind,
         mtime: Time::new(time.cast_signed(), 0),
+        changed: None,
         mode: Some(0o644),
         version: None,
     }

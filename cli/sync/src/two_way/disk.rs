@@ -8,6 +8,7 @@
 //! | `scan`, `stamp`, `hashing` | the local tree; whether a file is unchanged; its CID |
 //! | `changed_paths`, `deferred_paths` | the paths that the next scan looks at; those that a scan has put off |
 //! | `trash`, `unflushed`, `abilities` | replaced and deleted files; making changes durable; what the disk can hold |
+//! | `uptime` | the saves that a power cut or an unplugged disk may have damaged |
 //! | `excluded_files`, `rule_follower` | files that a rename must not expose; rules that follow it |
 
 mod abilities;
@@ -20,6 +21,7 @@ mod scan;
 pub mod stamp;
 mod trash;
 mod unflushed;
+mod uptime;
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -45,6 +47,7 @@ pub use self::scan::{Scan, UnknownPaths};
 pub use self::trash::Trash;
 pub use self::trash::late_writes::LateWrites;
 use self::unflushed::UnflushedPaths;
+pub use self::uptime::DiskUptime;
 use super::state::{Home, State, id_of};
 use crate::focus::lineage;
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context as _, Error, Result, bail};
+use anyhow::{Context as _, Error, Result, bail, ensure};
 use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
@@ -14,10 +14,11 @@ use kepler_protocol::attributes::Attributes;
 use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::body::{Blocks, UploadProgress, in_memory, pieces, read_pipe, read_ranges};
 use super::snapshot::Snapshot;
-use super::{LARGE, Source, Upload, parts};
+use super::{EmptyPipeError, LARGE, Source, Upload, parts};
 
 /// The bytes that are percent-encoded in `Kepler-Attributes`.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
@@ -243,7 +244,14 @@ impl Request<'_> {
                 let file = tokio::fs::File::open(path).await.with_context(opening)?;
                 match length.map(|length| 0..length) {
                     Some(whole) => read_ranges(file.into_std().await, vec![whole]),
-                    None => read_pipe(file),
+                    None => {
+                        let mut pipe = BufReader::new(file);
+                        if self.upload.refuses_empty_pipe && self.snapshot.is_none() {
+                            let first = pipe.fill_buf().await.with_context(|| format!("read {source}"))?;
+                            ensure!(!first.is_empty(), EmptyPipeError);
+                        }
+                        read_pipe(pipe)
+                    }
                 }
             }
             (Source::Bytes(bytes), _) => in_memory(bytes.clone()),

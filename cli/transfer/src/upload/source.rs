@@ -22,6 +22,11 @@ pub enum Source {
     Piped(Bytes),
 }
 
+/// A source that is no regular file had no bytes, and nothing was stored.
+#[derive(Debug, thiserror::Error)]
+#[error("the input is empty")]
+pub struct EmptyPipeError;
+
 impl Source {
     /// No bytes.
     pub const NOTHING: Self = Self::Bytes(Bytes::new());

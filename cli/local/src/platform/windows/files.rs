@@ -6,6 +6,8 @@ use std::os::windows::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
+use kepler_protocol::file_meta::Time;
+
 pub const fn mode(_: &Metadata) -> Option<u32> {
     None
 }
@@ -54,6 +56,14 @@ pub const fn folder_id(_: &Metadata) -> Option<String> {
 /// NTFS has a change time. FAT has none, and reports a constant or the modification time.
 pub fn change_mark(path: &Path, _: &Metadata) -> Option<String> {
     super::kernel::change_time(path).ok().map(|time| time.to_string())
+}
+
+pub fn change_time(path: &Path, _: &Metadata) -> Option<Time> {
+    const TICKS_PER_SECOND: i64 = 10_000_000;
+    const SECONDS_FROM_1601_TO_1970: i64 = 11_644_473_600;
+    let ticks = super::kernel::change_time(path).ok().filter(|ticks| *ticks > 0)?;
+    let nanos = u32::try_from(ticks % TICKS_PER_SECOND * 100).ok()?;
+    Time::new(ticks / TICKS_PER_SECOND - SECONDS_FROM_1601_TO_1970, nanos)
 }
 
 pub fn changed_at(found: &Metadata) -> u64 {

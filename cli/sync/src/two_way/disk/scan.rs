@@ -11,14 +11,14 @@ use std::fs::Metadata;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, bail};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, SkipReason, Time};
 use kepler_local::paths::split;
-use kepler_local::platform::{boot, files, names};
+use kepler_local::platform::{files, names};
 use kepler_sync::{Busy, Content, EarlierSave, Entry, Local, enters_subfolder};
 
 use super::abilities::Abilities;
@@ -27,6 +27,7 @@ use super::deferred_paths::DeferredPaths;
 use super::hashing::{FileHash, Request};
 use super::stamp;
 use super::unflushed::UnflushedPaths;
+use super::uptime::DiskUptime;
 use crate::focus::{Focus, lineage};
 use crate::local::walk_within;
 use crate::two_way::Config;
@@ -63,6 +64,7 @@ pub struct Scan<'a> {
     /// Left alone, since their results would overwrite what the scan has found.
     pub busy: &'a Busy,
     pub chunk_bytes: u64,
+    pub uptime: &'a DiskUptime,
 }
 
 impl Scan<'_> {
@@ -252,7 +254,7 @@ impl Scan<'_> {
         if let Some(Content::File { size, .. }) = entry.remote_content()
             && entry.remote_content() != Some(&local.content)
         {
-            local.looks_torn = looks_torn(place, found, *size)?;
+            local.looks_torn = self.uptime.may_have_cut_off(found) && looks_torn(place, found, *size)?;
         }
         if is_recent {
             local.recent_cid = Some(cid);
@@ -271,12 +273,8 @@ impl Scan<'_> {
     }
 }
 
-/// Whether a changed file is from before the system's start, and has the signs of a power cut.
+/// Whether a changed file has the signs of a save that did not reach the disk.
 fn looks_torn(place: &Path, found: &Metadata, stored_size: u64) -> Result<bool> {
-    static STARTED_AT: LazyLock<Option<u64>> = LazyLock::new(boot::started_at);
-    if STARTED_AT.is_none_or(|started_at| files::changed_at(found) > started_at) {
-        return Ok(false);
-    }
     let size = found.len();
     let length = size.min(EarlierSave::BLOCK_BYTES);
     let mut head = vec![0; length as usize];

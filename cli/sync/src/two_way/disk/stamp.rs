@@ -11,13 +11,22 @@ use kepler_local::platform::files;
 use kepler_sync::{Content, Local};
 use kepler_transfer::upload::snapshot::RECENT_SECS;
 
+use crate::change_time;
+
 /// Size and modification time, then a slash and what a rename or `chmod` changes. A folder has only its mode and its id.
+/// A file without a change time gets a new stamp each week.
 pub fn of(place: &Path, found: &Metadata) -> String {
     let mode = files::mode(found).unwrap_or_default();
     if found.is_dir() {
         return format!("/{mode:o} {}", files::folder_id(found).unwrap_or_default());
     }
-    format!("{}/{mode:o} {}", size_and_time(found), files::change_mark(place, found).unwrap_or_default())
+    let stamp =
+        format!("{}/{mode:o} {}", size_and_time(found), files::change_mark(place, found).unwrap_or_default());
+    if change_time::is_missing(place, found) {
+        format!("{stamp} week {}", change_time::week())
+    } else {
+        stamp
+    }
 }
 
 fn size_and_time(found: &Metadata) -> String {

@@ -15,7 +15,7 @@ use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan, local_renames};
 use super::locked_folder::Folder;
 use super::shared_folders;
 use crate::ignore_files::{is_ignore_file, is_sidecar};
-use crate::two_way::disk::{DeferredPaths, Scan, UnknownPaths, excluded_files};
+use crate::two_way::disk::{DeferredPaths, DiskUptime, Scan, UnknownPaths, excluded_files};
 use crate::two_way::feed::{Access, Device, Feed, lost_folders, moves, stored_scope};
 use crate::two_way::state::known_nodes;
 use crate::two_way::{Config, status};
@@ -41,6 +41,7 @@ pub struct Reader<'a> {
     pub device: Arc<Device>,
     pub unknown: UnknownPaths,
     pub waiting: DeferredPaths,
+    uptime: DiskUptime,
     /// Stored names that this system cannot hold, with the reasons.
     pub unfit: BTreeMap<String, String>,
     /// The local files that are new or changed where the key has no access, with the reasons.
@@ -72,6 +73,7 @@ impl<'a> Reader<'a> {
             device: Arc::new(Device::new(&folder.writer, config)),
             unknown: UnknownPaths::default(),
             waiting: DeferredPaths::new(config.watches),
+            uptime: DiskUptime::new(&folder.home.root),
             unfit: BTreeMap::new(),
             inaccessible: BTreeMap::new(),
             unshared: BTreeMap::new(),
@@ -89,8 +91,8 @@ impl<'a> Reader<'a> {
         let Folder { home, state, hints, .. } = self.folder;
         let chunk_bytes = self.feed(&self.client).chunk_bytes().await?;
         self.waiting.due(busy).iter().for_each(|path| hints.add(path));
-        let Self { config, unknown, waiting, .. } = self;
-        let mut scan = Scan { root: &home.root, config, state, unknown, waiting, busy, chunk_bytes };
+        let Self { config, unknown, waiting, uptime, .. } = self;
+        let mut scan = Scan { root: &home.root, config, state, unknown, waiting, busy, chunk_bytes, uptime };
         for _ in 0..MAX_SCANS {
             let focus = hints.take();
             home.check()?;

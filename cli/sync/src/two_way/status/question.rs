@@ -137,7 +137,7 @@ fn describe(
             "delete the unchanged ones here",
         ),
         Pause::Torn => (
-            format!("a power cut may have damaged {files}, saved before this machine last started"),
+            format!("a power cut or an unplugged disk may have damaged {files}"),
             "fetch the stored versions",
             "send the files as they are",
         ),

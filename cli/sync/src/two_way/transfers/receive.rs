@@ -7,7 +7,7 @@ use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Time;
 use kepler_local::platform::{files, flush};
@@ -21,6 +21,7 @@ use kepler_transfer::look_up;
 use kepler_transfer::stage::{Target, stage, sweep};
 
 use super::folder_metadata;
+use crate::change_time;
 use crate::two_way::Config;
 use crate::two_way::disk::{Abilities, Disk, Place, Trash, excluded_files, hashing, stamp};
 use crate::two_way::state::id_of;
@@ -67,6 +68,7 @@ impl Receiver<'_> {
             }
             staged => staged?,
         };
+        self.check_bytes(entry).await?;
         let staged_stamp = stamp::of(&staged.path, &staged.metadata()?);
         let place = self.disk.unchanged(entry)?;
         if inherit(&staged, &place).context("keep its group and extended attributes")? {
@@ -111,6 +113,7 @@ impl Receiver<'_> {
             };
         }
         self.confirm(entry).await?;
+        self.check_bytes(entry).await?;
         self.trash.put(entry, &self.disk.unchanged(entry)?)?;
         Ok(Some(Outcome::Gone))
     }
@@ -167,6 +170,25 @@ impl Receiver<'_> {
             local.stamp.clear();
         }
         Ok(local)
+    }
+
+    /// Fails if a file on a disk without change times has other bytes than the last scan found, and has the next one read it.
+    async fn check_bytes(&self, entry: &Entry) -> Result<()> {
+        let Some(Local { content: Content::File { cid: known, .. }, recent_cid, .. }) = entry.local else {
+            return Ok(());
+        };
+        let place = self.disk.path(&entry.path)?;
+        let found = place.symlink_metadata()?;
+        if !change_time::is_missing(&place, &found) {
+            return Ok(());
+        }
+        let state = self.disk.state;
+        let cid = hashing::hash(&place, &found, state.chunk_bytes()?).await?;
+        if recent_cid == Some(cid) || state.alias(cid, Some(known))? == known {
+            return Ok(());
+        }
+        state.update(&entry.path, |entry| entry.local.iter_mut().for_each(|local| local.stamp.clear()))?;
+        bail!("it was changed on this disk during the sync")
     }
 
     /// Fails unless a majority has the state that the feed showed.

@@ -1,0 +1,111 @@
+#!/usr/bin/env bash
+# By default, `sync` and `put` in a script destroy no last copy, miss no edit and upload nothing that is ignored.
+. "$(dirname "$0")/../../harness/shell/sync.sh"
+member_cluster 1
+files() { kepler ls -r "$1" | grep -cv '/$'; }
+is_stored() { [ "$(kepler cat "$1")" = "$2" ]; }
+# edit_in_place FILE TEXT: keeps the modification time.
+edit_in_place() { touch -r "$1" mtime && echo "$2" >"$1" && touch -r mtime "$1"; }
+
+mkdir photos dead
+seq 30 | split --lines 1 - photos/x
+kepler sync photos kepler:anna/photos --delete --quiet
+kepler sync kepler:anna/photos copy --delete --quiet
+touch dead/.DS_Store
+refuses 'has no files' kepler sync dead kepler:anna/photos --delete --max-delete 100 --exclude .DS_Store
+refuses 'has no files' kepler sync dead kepler:anna/photos --delete --dry-run
+kepler mkdir anna/empty >/dev/null
+refuses 'has no files' kepler --json sync kepler:anna/empty copy --delete
+rm photos/xa[a-t]
+echo new >photos/new
+refuses '20 of 30 files' kepler sync photos kepler:anna/photos --delete
+[ "$(files anna/photos)" = 31 ]
+kepler sync photos kepler:anna/photos --delete --max-delete 20 --quiet
+refuses '--force or --max-delete 20' kepler sync kepler:anna/photos copy --delete
+ls copy/xaa copy/new >/dev/null
+kepler sync kepler:anna/photos copy --delete --force --quiet
+agree photos copy
+ok 'an empty source and a mass deletion need a flag, and the rest is copied'
+
+mkdir work
+echo one | tee work/{edited,untouched,chmod,link,folder} >work/vault
+kepler sync work kepler:anna/work --quiet
+kepler sync kepler:anna/work laptop --quiet
+echo mine | tee laptop/{link,folder} >laptop/edited
+chmod 600 laptop/chmod
+rm work/{link,folder}
+echo second | tee work/{edited,chmod} >work/untouched
+ln -s edited work/link
+mkdir work/folder
+# No history is left that could vouch for the laptop's files.
+admin kepler rm --purge -r anna/work --force >/dev/null
+kepler sync work kepler:anna/work --quiet
+refuses 'edited: the local file has changes' kepler sync kepler:anna/work laptop --dry-run
+for _ in 1 2; do refuses 'add --force' kepler sync kepler:anna/work laptop; done
+[ "$(cat laptop/{edited,link,folder,untouched,chmod} | xargs)" = 'mine mine mine second second' ]
+kepler sync kepler:anna/work laptop --force --quiet
+agree work laptop
+echo third >work/untouched
+kepler sync work kepler:anna/work --quiet
+XDG_STATE_HOME=$work/other kepler sync kepler:anna/work laptop --quiet
+agree work laptop
+ok 'a download replaces what the journal or history knows, and no local edit'
+
+edit_in_place work/vault two
+kepler sync work kepler:anna/work --quiet
+kepler sync kepler:anna/work laptop --quiet
+holds laptop/vault two
+edit_in_place work/vault six
+XDG_STATE_HOME=$work/first kepler sync work kepler:anna/work --quiet
+is_stored anna/work/vault six
+ok 'an edit that keeps its size and time is sent and fetched, also without a journal'
+
+echo older >work/edited
+touch -d yesterday work/edited
+kepler sync work kepler:anna/work --quiet
+echo theirs | kepler put --quiet - anna/work/edited
+refuses 'the store has a newer file' kepler sync work kepler:anna/work
+kepler sync work kepler:anna/work --update --quiet
+is_stored anna/work/edited theirs
+kepler sync work kepler:anna/work --force --quiet
+is_stored anna/work/edited older
+ok "an older file replaces the folder's own upload, and not another machine's"
+
+mkdir home
+echo text >home/file
+for _ in 1 2; do XDG_STATE_HOME=$work/home/state kepler sync home kepler:anna/home --quiet; done
+refuses sync-journals kepler ls anna/home/state/kepler/sync-journals/
+ok 'a sync leaves its journal out'
+
+mkdir -p tree/app tree/$'Entwu\xcc\x88rfe'
+echo '*.env' >tree/app/.keplerignore
+echo secret | tee tree/app/{a,b}.env tree/$'Entwu\xcc\x88rfe/novel' >tree/c.env
+kepler sync tree kepler:anna/some --exclude $'Entw\xc3\xbcrfe/' 2>&1 | grep 'left out 2 paths' >/dev/null
+kepler --json put -r tree anna/put-some 2>&1 | grep '"paths":2' >/dev/null
+kepler sync tree kepler:anna/all --no-keplerignore --quiet
+kepler put -r tree anna/put-all --no-keplerignore --quiet
+[ "$(files anna/some) $(files anna/put-some) $(files anna/all) $(files anna/put-all)" = '2 3 5 5' ]
+[ -n "$(kepler find anna/all --name $'Entw\xc3\xbc*')" ]
+rm tree/app/a.env tree/c.env
+kepler sync tree kepler:anna/all --delete --quiet
+[ "$(files anna/all)" = 4 ]
+kepler sync kepler:anna/all tree --quiet
+holds tree/app/a.env secret
+ok 'uploads neither send nor delete what a .keplerignore lists, and patterns match both forms of an accent'
+
+printf '*.env\nPriv\xe9\n' >tree/app/.keplerignore
+refuses 'save it as UTF-8' kepler sync tree kepler:anna/bad/one-way
+refuses 'save it as UTF-8' kepler put -r tree anna/bad/put
+refuses 'save it as UTF-8' kepler sync --two-way tree kepler:anna/bad/two-way
+refuses 'save it as UTF-8' kepler sync tree kepler:anna/bad/flag --exclude-from tree/app/.keplerignore
+[ -z "$(kepler find anna/bad --name '*.env')" ]
+ok 'a rule file that does not decode stops its folder'
+
+for _ in 1 2; do true | kepler put --quiet - anna/dump; done
+kepler put --quiet <(echo good) anna/dump
+true | refuses --allow-empty kepler put - anna/dump --force
+refuses --allow-empty kepler put <(true) anna/dump
+is_stored anna/dump good
+true | kepler put --quiet - anna/dump --allow-empty
+is_stored anna/dump ''
+ok 'an empty pipe replaces no content'
