@@ -18,6 +18,15 @@ pub enum Durability {
 }
 
 impl Durability {
+    /// Its name in JSON and in a query.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Fast => "fast",
+            Self::Quorum => "quorum",
+            Self::All => "all",
+        }
+    }
+
     /// How many of a name's `replicas` must store a version. A `majority` is enough for reads to find it.
     pub const fn needs(self, replicas: usize, majority: usize) -> usize {
         match self {

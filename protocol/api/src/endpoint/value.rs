@@ -251,12 +251,7 @@ impl Value for Durability {
     const IS_OPTIONAL: bool = true;
 
     fn text(&self) -> Option<String> {
-        let word = match self {
-            Self::Fast => "fast",
-            Self::Quorum => "quorum",
-            Self::All => "all",
-        };
-        Some(word.to_owned())
+        Some(self.as_str().to_owned())
     }
 
     fn from_query(name: &str, text: &str) -> Result<Self, InvalidTarget> {
