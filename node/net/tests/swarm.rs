@@ -748,14 +748,14 @@ async fn only_members_of_the_relay_reserve_it_and_connect_through_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_reached_through_its_relay_although_a_neighbour_answers_at_its_address() {
     let target = Config { use_relay: UseRelay::Always, ..config("t") };
-    let nodes = [config("r"), target, config("n"), config("a")].map(Node::start);
-    let [relay, target, neighbour, caller] = &nodes;
+    let nodes = [config("r"), target, config("n"), config("a"), config("s")].map(Node::start);
+    let [relay, target, neighbour, caller, _third_relay] = &nodes;
     let mut everyone = nodes.each_ref().map(|node| node.member(State::Alive));
     everyone[1].metadata.transfer_port = neighbour.addr.port();
     everyone[1].metadata.relays = vec![key_tag(&relay.key)];
-    // The caller cannot relay, so the target does not connect to it.
-    everyone[3].metadata.level = 0;
+    // A member that needs a relay is the last choice for one, so the target does not connect to the caller.
+    everyone[3].metadata.relays = vec![key_tag(&relay.key)];
     nodes.iter().for_each(|node| node.see(everyone.to_vec()));
-    eventually("it has its relays", || target.handle.paths().relays().borrow().len() == 2).await;
+    eventually("it has its relays", || target.handle.paths().relays().borrow().len() == 3).await;
     assert!(caller.handle.ping(target.id, SOON).await);
 }

@@ -312,7 +312,7 @@ impl Cluster {
             let heard = heard.get(&member.id).copied().unwrap_or_default();
             api::MemberInfo {
                 id: member.id,
-                status: member.state,
+                status: view.state_in_gossip(member),
                 incarnation: member.incarnation,
                 addr: member.metadata.addr.to_string(),
                 gossip_port: member.metadata.gossip_port,
@@ -623,7 +623,8 @@ impl Cluster {
     async fn health_now_unboxed(&self) -> api::Health {
         let view = self.view();
         let roster_status = self.handles.roster_status.borrow().clone();
-        let states: BTreeMap<NodeId, State> = view.members().map(|m| (m.id, m.state)).collect();
+        let states: BTreeMap<NodeId, State> =
+            view.members().map(|m| (m.id, view.state_in_gossip(m))).collect();
         let roster = roster_status.roster().map(AsRef::as_ref);
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);

@@ -1,7 +1,6 @@
 //! Has `kepler` write the secrets of a finished lock-out to this node's settings file.
 //!
-//! Until then only the data directory overrides the stolen secrets. A new disk, or a release from before lock-outs, would
-//! accept them again.
+//! Until then only the data directory overrides the stolen secrets. A node with a new disk would accept them again.
 
 use std::env::{current_exe, var_os};
 use std::path::{Path, PathBuf};

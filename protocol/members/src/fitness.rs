@@ -246,7 +246,7 @@ const fn must_last(symptom: Fitness) -> Duration {
 
 /// Whether gossip shows a member as running and able to connect.
 fn should_answer(member: &Member) -> bool {
-    member.state.is_running() && !member.is_fenced() && member.metadata.clock_unset != Some(true)
+    member.state.is_running() && member.metadata.clock_unset != Some(true)
 }
 
 #[cfg(test)]

@@ -112,7 +112,7 @@ pub fn contacts(view: &View, me: NodeId) -> Vec<&Member> {
     let can_redeem = |member: &&Member| {
         let may_return =
             matches!(member.state, State::Suspect | State::Dead) && !is_private(member.metadata.addr);
-        (matches!(member.state, State::Alive | State::Joining) || may_return) && !member.is_fenced()
+        (matches!(member.state, State::Alive | State::Joining) || may_return) && !view.is_fenced(&member.id)
     };
     let obstacles = |member: &Member| (is_private(member.metadata.addr), !member.metadata.relays.is_empty());
     let is_open = |member: &&Member| obstacles(member) != (true, true);

@@ -1,7 +1,7 @@
 //! Format levels, which ensure that no node is sent data that it would reject during a rolling upgrade.
 //!
-//! Each member announces its level in its metadata. A member below [`OLDEST_PEER`] is *fenced*: it gets no connection, so it
-//! learns nothing and acts on nothing. Its gossip is still accepted, so that it is not removed as dead.
+//! Each member announces its level in its metadata. A member below [`OLDEST_PEER`] is [fenced](crate::view): nodes of this
+//! release keep no connection with it. Its gossip is still accepted, so that it is not removed as dead.
 //!
 //! A new wire or catalog feature gets a constant with the next level here. It is used
 //!

@@ -3,6 +3,9 @@
 //! Membership builds a new [`View`] whenever a member's state or metadata changes, and publishes
 //! it. Every other part reads views and changes none. The ring inside follows the
 //! view: `alive` and `suspect` members own chunks, all others own nothing.
+//!
+//! A member that runs a release below [`level::OLDEST_PEER`] is *fenced*. The view shows it as dead, so it gets no connection,
+//! no chunks and no work.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -150,16 +153,6 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether it runs a release that is too old to work with this one. A member that is off may return upgraded.
-    pub const fn is_fenced(&self) -> bool {
-        self.state.is_reachable() && self.metadata.level < level::OLDEST_PEER
-    }
-
-    /// Whether a connection with it is allowed.
-    pub const fn may_connect(&self) -> bool {
-        self.state.is_reachable() && !self.is_fenced()
-    }
-
     /// The member as an input to the ring.
     pub(crate) fn weighted(&self) -> WeightedNode<'_> {
         let Metadata { zone, capacity, .. } = &self.metadata;
@@ -175,6 +168,8 @@ pub struct View {
     pub(crate) fitted: FittedTokens,
     /// The members that say that they are not fit.
     ailing: BTreeMap<NodeId, Fitness>,
+    /// The fenced members, with their states in gossip.
+    fenced: BTreeMap<NodeId, State>,
 }
 
 impl View {
@@ -195,19 +190,33 @@ impl View {
         fitted: FittedTokens,
         members: impl IntoIterator<Item = Member>,
     ) -> Self {
-        let members: BTreeMap<NodeId, Member> = members.into_iter().map(|m| (m.id, m)).collect();
-        let ring = ring.rebuild_fitted(
-            reference_capacity,
-            &fitted,
-            members.values().filter(|m| m.state.is_on_ring()).map(Member::weighted),
-        );
-        Self { members, ring, fitted, ailing: BTreeMap::new() }
+        let view = Self::without_ring(members);
+        let on_ring = view.members().filter(|m| m.state.is_on_ring()).map(Member::weighted);
+        let ring = ring.rebuild_fitted(reference_capacity, &fitted, on_ring);
+        Self { ring, fitted, ..view }
     }
 
     /// A snapshot with an empty ring, for use until the cluster's constants are known.
     pub fn without_ring(members: impl IntoIterator<Item = Member>) -> Self {
-        let members = members.into_iter().map(|m| (m.id, m)).collect();
-        Self { members, ring: Ring::default(), fitted: FittedTokens::new(), ailing: BTreeMap::new() }
+        let mut members: BTreeMap<NodeId, Member> = members.into_iter().map(|m| (m.id, m)).collect();
+        let mut fenced = BTreeMap::new();
+        for member in members.values_mut() {
+            if member.state.is_reachable() && member.metadata.level < level::OLDEST_PEER {
+                fenced.insert(member.id, member.state);
+                member.state = State::Dead;
+            }
+        }
+        Self { members, ring: Ring::default(), fitted: FittedTokens::new(), ailing: BTreeMap::new(), fenced }
+    }
+
+    /// Whether a member runs a release that is too old to work with this one. One that is off may return upgraded.
+    pub fn is_fenced(&self, id: &NodeId) -> bool {
+        self.fenced.contains_key(id)
+    }
+
+    /// The state to show to people, in which a fenced member is running.
+    pub fn state_in_gossip(&self, member: &Member) -> State {
+        self.fenced.get(&member.id).copied().unwrap_or(member.state)
     }
 
     /// The same view, with what the members say of their fitness. The word of an unreachable member no longer counts.
@@ -236,7 +245,8 @@ impl View {
 
     /// The live members that relay for `member`, in its order of preference.
     pub fn relays_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
-        let by_tag = |tag: &u64| self.members().find(|m| m.may_connect() && key_tag(&m.metadata.key) == *tag);
+        let by_tag =
+            |tag: &u64| self.members().find(|m| m.state.is_reachable() && key_tag(&m.metadata.key) == *tag);
         member.metadata.relays.iter().take(MAX_RELAYS).filter_map(by_tag)
     }
 
@@ -324,12 +334,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_member_that_runs_an_old_release_is_fenced() {
+    fn a_member_that_runs_an_old_release_is_fenced_and_counts_as_dead() {
         for state in ALL_STATES {
             let mut member = Member::sample("a", state);
-            assert_eq!((member.is_fenced(), member.may_connect()), (false, state.is_reachable()));
+            assert!(!View::new(1 << 30, [member.clone()]).is_fenced(&member.id));
             member.metadata.level = level::OLDEST_PEER - 1;
-            assert_eq!((member.is_fenced(), member.may_connect()), (state.is_reachable(), false));
+            let view = View::new(1 << 30, [member.clone()]);
+            let seen = view.member(&member.id).unwrap();
+            assert_eq!(view.is_fenced(&member.id), state.is_reachable());
+            assert!(!seen.state.is_reachable() && !view.ring().contains(&member.id));
+            assert_eq!(view.state_in_gossip(seen), state);
         }
     }
 

@@ -21,7 +21,7 @@ done
 refuses not-found holder api GET files/anna/t/2-private
 refuses forbidden holder api POST shares '{"folder": "anna/t/", "names": ["2-private"]}'
 api GET keys | jq --exit-status '.keys[] | select(.selected == 3) | .grants == [{right: "share", on: "anna/t/"}]'
-ok 'a link serves its selection, and the grant that an earlier release sees reads nothing'
+ok 'a link serves its selection, and its stored grant reads nothing'
 
 holder api GET me >/dev/null
 kepler rm anna/t/1

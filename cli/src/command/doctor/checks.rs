@@ -132,7 +132,7 @@ fn peers(survey: &Survey) -> Vec<Finding> {
     let silent_relays: Vec<NodeId> =
         silent.filter(|member| is_public(&member.info)).map(|member| member.info.id).collect();
     // A silent relay comes first, because it explains the silence of others.
-    let mut members: Vec<&Member> = survey.members.iter().filter(|member| !member.has_hung_disk()).collect();
+    let mut members: Vec<&Member> = survey.members.iter().filter(|member| !member.is_excused()).collect();
     members.sort_by_key(|member| !silent_relays.contains(&member.info.id));
     for member in members {
         let info = &member.info;
@@ -354,6 +354,12 @@ fn tokens(survey: &Survey) -> Vec<Finding> {
 }
 
 fn versions(survey: &Survey) -> Vec<Finding> {
+    let too_old: Vec<NodeId> =
+        survey.members.iter().filter(|member| member.is_too_old()).map(|member| member.info.id).collect();
+    if !too_old.is_empty() {
+        let problem = format!("the release on {} is too old to work with the others", list(&too_old));
+        return vec![finding(Severity::Problem, &too_old, problem, "upgrade KeplerFS there")];
+    }
     let mut versions: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for Member { info, .. } in &survey.members {
         versions.entry(&info.version).or_default().push(info.id);

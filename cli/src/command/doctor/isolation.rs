@@ -14,7 +14,7 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
     let me = &own.first()?.info;
     let id = survey.asked;
     let answers = |member: &&Member| {
-        member.has_hung_disk()
+        member.is_excused()
             || survey.health.nodes.iter().any(|node| node.node == member.info.id && node.answered)
     };
     let (running, others): (Vec<&Member>, Vec<&Member>) = others.into_iter().partition(answers);

@@ -72,6 +72,15 @@ impl Member {
     pub const fn has_hung_disk(&self) -> bool {
         matches!(self.answer, Answer::HungDisk)
     }
+
+    pub const fn is_too_old(&self) -> bool {
+        matches!(self.answer, Answer::TooOld)
+    }
+
+    /// Whether the network is not to blame for its silence.
+    pub const fn is_excused(&self) -> bool {
+        self.has_hung_disk() || self.is_too_old()
+    }
 }
 
 /// How far a connection gets.
@@ -90,6 +99,8 @@ pub enum Answer {
     Unauthorized,
     /// It was not asked, because it says that its disk does not answer.
     HungDisk,
+    /// It was not asked, because its release is too old to work with the others.
+    TooOld,
     /// It could not be asked, for this reason.
     None(String),
 }
@@ -123,8 +134,8 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     bar.set_length(infos.len() as u64);
     let are_several_silent = health.nodes.iter().filter(|node| !node.answered).count() > 1;
     let examine = async |info: MemberInfo| {
-        if summary.as_ref().is_some_and(|summary| has_hung_disk(summary, info.id)) {
-            return Member { info, closed_ports: Vec::new(), answer: Answer::HungDisk, reach: None };
+        if let Some(answer) = summary.as_ref().and_then(|summary| known_answer(summary, info.id)) {
+            return Member { info, closed_ports: Vec::new(), answer, reach: None };
         }
         let is_silent = health.nodes.iter().any(|node| node.node == info.id && !node.answered);
         let is_tried = if is_public(&info) { is_silent } else { !is_silent && are_several_silent };
@@ -168,12 +179,16 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     })
 }
 
-/// The other unfit machines are cut off, and their remedy is about the network.
-fn has_hung_disk(summary: &Summary, id: NodeId) -> bool {
+/// Why an unfit machine need not be asked. The others are cut off, and their remedy is about the network.
+fn known_answer(summary: &Summary, id: NodeId) -> Option<Answer> {
+    summary.machines.iter().find(|machine| machine.id == id && machine.state == MachineState::Unfit)?;
     let mut remedies =
         summary.remedies.iter().filter(|remedy| remedy.subject.as_deref() == Some(id.as_str()));
-    summary.machines.iter().any(|machine| machine.id == id && machine.state == MachineState::Unfit)
-        && remedies.any(|remedy| remedy.action == "restart-machine")
+    remedies.find_map(|remedy| match remedy.action.as_str() {
+        "restart-machine" => Some(Answer::HungDisk),
+        "upgrade-machine" => Some(Answer::TooOld),
+        _ => None,
+    })
 }
 
 async fn unanswered_name(client: &Client, home: &AddressInfo) -> Option<String> {

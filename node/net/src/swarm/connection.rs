@@ -98,7 +98,7 @@ impl Members {
         self.by_node.clear();
         self.suspects.clear();
         self.note_fenced(view);
-        for member in view.members().filter(|m| m.may_connect() && m.id != self.node) {
+        for member in view.members().filter(|m| m.state.is_reachable() && m.id != self.node) {
             let id = peer_id(&member.metadata.key);
             let key = member.metadata.key;
             let relays = view.relays_of(member).filter(|relay| relay.id != self.node);
@@ -141,7 +141,7 @@ impl Members {
 
     fn note_fenced(&mut self, view: &View) {
         let before = std::mem::take(&mut self.fenced);
-        for member in view.members().filter(|member| member.is_fenced()) {
+        for member in view.members().filter(|member| view.is_fenced(&member.id)) {
             if !before.contains(&member.id) {
                 let version = &member.metadata.version;
                 warn!(peer = %member.id, ?version, "a member's release is too old to work with this one: upgrade it");

@@ -103,7 +103,7 @@ impl Relays {
     /// Follows a new view. Members with a public address are tried first, then those that need no relay themselves.
     pub fn set_view(&mut self, me: NodeId, view: &View) {
         let mut members: Vec<_> =
-            view.members().filter(|m| m.id != me && m.may_connect()).map(|m| &m.metadata).collect();
+            view.members().filter(|m| m.id != me && m.state.is_reachable()).map(|m| &m.metadata).collect();
         members.sort_by_key(|m| (is_private(m.addr), !m.relays.is_empty(), m.key));
         let candidates = members.into_iter();
         self.candidates = candidates

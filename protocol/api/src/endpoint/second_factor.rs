@@ -35,8 +35,6 @@ endpoint! {
 
 endpoint! {
     /// Turns on the second factor of the caller's user.
-    ///
-    /// From then on, the cluster admits no node of a release without second factors.
     pub struct EnableSecondFactor;
     Post "/v1/second-factor/enable": Json<api::NewSecondFactor> => Json<api::RecoveryCodes>,
     max_json_bytes: 4 << 10,

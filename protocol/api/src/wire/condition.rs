@@ -61,7 +61,7 @@ pub struct NodeCondition {
     /// The asking node takes this from gossip, because an unfit member may not answer.
     #[cbor(skip)]
     pub fitness: Fitness,
-    /// Its version, if it [is fenced](kepler_types::view::Member::is_fenced). This is from gossip too.
+    /// Its version, if it [is fenced](kepler_types::view::View::is_fenced). This is from gossip too.
     #[cbor(skip)]
     pub fenced_version: Option<String>,
 }
@@ -70,7 +70,7 @@ impl NodeCondition {
     /// Adds what gossip shows of the member `node`.
     pub fn add_gossip(&mut self, node: &NodeId, view: &View) {
         self.fitness = view.fitness(node);
-        let fenced = view.member(node).filter(|member| member.is_fenced());
+        let fenced = view.member(node).filter(|member| view.is_fenced(&member.id));
         self.fenced_version = fenced.map(|member| member.metadata.version.clone());
     }
 

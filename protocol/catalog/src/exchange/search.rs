@@ -2,7 +2,7 @@
 //!
 //! Pages go by name, but only the dots tell what is missed. A search therefore reads the missed rows by dot, a budget at a
 //! time, and sorts their names in memory. Until it has them all, each page scans the next rows by name. So the cursor
-//! advances with every page, as peers of all releases require, and a newcomer, which lacks most rows, needs no list.
+//! advances with every page, as the peer requires, and a newcomer, which lacks most rows, needs no list.
 //!
 //! A search only saves work. It takes in the latest writes before each use, and can be dropped at any time.
 

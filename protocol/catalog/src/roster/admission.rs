@@ -2,7 +2,8 @@
 //!
 //! A new node may join. A member's entry may be replaced under the same key, or under another key once it is dead. A
 //! member is removed if it left, was silent for `forget_after`, or an operator forgets it. An acceptor refuses to
-//! remove a member as dead that it heard from within that time, or to forget one that it sees alive. Times are this
+//! remove a member as dead that it heard from within that time, or to forget one that it sees alive. A fenced member is
+//! never silent. Times are this
 //! process's running time, so a restart resets them.
 
 use std::collections::BTreeMap;
@@ -23,7 +24,9 @@ const TAKEOVER_QUIET: Duration = Duration::from_secs(10);
 struct GossipEntry {
     state: State,
     key: [u8; 32],
-    /// When it was last seen reachable.
+    /// A fenced member is dead in the view, but not silent.
+    is_fenced: bool,
+    /// When it was last seen reachable or fenced.
     live_at: Instant,
 }
 
@@ -78,14 +81,15 @@ impl Presence {
         for member in view.members().take(4 * MAX_MEMBERS) {
             let state = member.state;
             let key = member.metadata.key;
+            let is_fenced = view.is_fenced(&member.id);
             let live_at = match self.view.get(&member.id) {
                 _ if state.is_reachable() => now,
                 // It counts as live until this node saw it become unreachable.
-                Some(before) if !before.state.is_reachable() => before.live_at,
+                Some(before) if !before.state.is_reachable() && !before.is_fenced => before.live_at,
                 Some(_) => now,
                 None => self.opened,
             };
-            next.insert(member.id, GossipEntry { state, key, live_at });
+            next.insert(member.id, GossipEntry { state, key, is_fenced, live_at });
         }
         self.view = next;
     }
@@ -153,7 +157,7 @@ impl Presence {
 
     /// How long the member, with the key and database of `entry`, has been silent.
     fn silent_for(&self, now: Instant, node: &NodeId, entry: &Entry) -> Duration {
-        if self.sees_live(node, entry) {
+        if self.sees_live(node, entry) || self.seen(node, &entry.key).is_some_and(|seen| seen.is_fenced) {
             return Duration::ZERO;
         }
         // Both times are no earlier than the start of this process.
@@ -228,5 +232,30 @@ impl Presence {
             (None, Some(_), Reason::Forgotten) => Ok(()),
             _ => Err(format!("{node} is not a member, or has not announced that it left")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_testkit::samples::member;
+    use kepler_types::level::OLDEST_PEER;
+
+    use super::*;
+
+    #[test]
+    fn a_fenced_member_is_not_live_and_its_silence_begins_only_when_it_stops() {
+        const DAY: Duration = Duration::from_secs(86_400);
+        let mut old = member("old", State::Alive);
+        old.metadata.level = OLDEST_PEER - 1;
+        let entry = Entry { key: old.metadata.key, database: DatabaseId([1; 16]), zone: None, capacity: 1 };
+        let mut presence = Presence::new("me".parse().unwrap(), DAY, Instant::ZERO);
+        presence.handle_view(Instant::ZERO, &View::without_ring([old.clone()]));
+        let stopped = Instant::ZERO + DAY * 2;
+        assert!(!presence.sees_live(&old.id, &entry) && !presence.is_silent(stopped, &old.id, &entry));
+
+        old.state = State::Dead;
+        presence.handle_view(stopped, &View::without_ring([old.clone()]));
+        assert!(!presence.is_silent(stopped + DAY / 2, &old.id, &entry));
+        assert!(presence.is_silent(stopped + DAY, &old.id, &entry));
     }
 }

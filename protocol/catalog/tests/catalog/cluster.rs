@@ -90,7 +90,7 @@ fn overwrites_and_deletes_supersede_what_they_saw_through_any_node() {
         dot_of(&net.put((number % 5) as usize, &file, number, NONE, QUORUM));
         let survivors = survivors_of(net.read(((number + 2) % 5) as usize, &file));
         assert_eq!(survivors.len(), 1);
-        assert_eq!(survivors[0].count, number + 1);
+        assert_eq!(survivors[0].depth(), number + 1);
     }
     dot_of(&net.delete(4, &file, QUORUM));
     assert!(survivors_of(net.read(2, &file)).iter().all(Version::is_tombstone));

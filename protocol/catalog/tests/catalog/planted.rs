@@ -327,6 +327,12 @@ fn repeated_votes_that_count_are_found() {
 
 /// One seed under several clock assignments ends with one head.
 fn clocks(seed: u64) -> Result<(), String> {
+    // Ties between undated versions go by node id, so no clock may decide anything.
+    let bugs = match Bug::WallClockStamp.is_planted() {
+        true => Bugs::from([Bug::UndatedVersions, Bug::WallClockStamp]),
+        false => Bugs::from([Bug::UndatedVersions]),
+    };
+    let _planted = bugs.plant();
     let heads: Vec<Option<String>> = (0..4)
         .map(|assignment| {
             let mut net = Net::new(seed, 3, 3);

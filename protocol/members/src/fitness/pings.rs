@@ -76,7 +76,7 @@ impl Pings {
     pub fn handle_tick(&mut self, me: NodeId, observed: &Observations<'_>, suspected: &BTreeSet<NodeId>) {
         let Observations { now, view, link, disk, .. } = *observed;
         self.peers.retain(|id, _| view.member(id).is_some_and(|member| member.state.is_reachable()));
-        // An unset clock or an old release prevents connections, and health names that cause.
+        // An unset clock prevents connections, and health names that cause.
         let can_connect = view.member(&me).is_some_and(should_answer);
         for member in view.members().filter(|member| member.id != me && member.state.is_reachable()) {
             let new = || PingedPeer { padded: now, ..PingedPeer::default() };

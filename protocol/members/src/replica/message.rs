@@ -177,8 +177,7 @@ pub enum Output {
     Repaired(usize),
 }
 
-/// A request from one replica to another. Each kind ends with the receiver's mark as the sender remembers it, which releases
-/// before 0.6.0 neither send nor read.
+/// A request from one replica to another. Each kind ends with the receiver's mark as the sender remembers it.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Request {
     /// About names.

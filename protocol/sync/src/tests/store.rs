@@ -23,7 +23,7 @@ pub struct Store {
     pub moving: BTreeSet<String>,
     /// For the cursor of each moved marker, its new name and the version that has ended.
     moved: BTreeMap<u64, (String, String)>,
-    /// Whether it is of an earlier release, whose feed has no moves.
+    /// Whether its feed has no moves, as for a key that may not see their other end.
     pub hides_moves: bool,
     /// The bytes that [`quota::FOLDER`] may hold.
     pub quota: Option<u64>,

@@ -77,7 +77,7 @@ pub struct User {
     #[n(0)]
     pub name: UserName,
     /// Distinguishes this user from an earlier one of the same name, and is recorded as the creator of their keys. No key
-    /// has this id, so a release without users refuses those keys.
+    /// has this id.
     #[n(1)]
     pub id: KeyId,
     /// The folder that they may read and write.

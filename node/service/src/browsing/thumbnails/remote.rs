@@ -14,7 +14,7 @@ use kepler_types::fitness::Grade;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::{Dot, Version};
-use kepler_types::view::{Member, View};
+use kepler_types::view::View;
 use tokio::sync::watch;
 use tracing::debug;
 
@@ -45,8 +45,8 @@ impl RemoteRenderers {
         let view = self.view.borrow();
         let mut nodes = view.ring().owners(root.key(), view.members().count());
         nodes.retain(|node| {
-            let may_connect = view.member(node).is_some_and(Member::may_connect);
-            *node != self.me && may_connect && view.fitness(node).grade() != Grade::Unfit
+            let is_reachable = view.member(node).is_some_and(|member| member.state.is_reachable());
+            *node != self.me && is_reachable && view.fitness(node).grade() != Grade::Unfit
         });
         nodes.truncate(MAX_ASKED);
         nodes

@@ -19,7 +19,6 @@ use kepler_chunks::health::SelfDoubt;
 use kepler_offsite::webhook;
 use kepler_offsite::webhook::DeliveryFailure;
 use kepler_types::node_id::NodeId;
-use kepler_types::view::Member;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
@@ -55,9 +54,7 @@ impl Alerts {
 
     /// The members that watch health.
     fn watchers(&self) -> Vec<NodeId> {
-        let view = self.handles.view.borrow().clone();
-        let can_watch =
-            |node: &NodeId| *node == self.handles.me || view.member(node).is_some_and(Member::may_connect);
+        let can_watch = |node: &NodeId| *node == self.handles.me || self.names.is_reachable(node);
         self.names.voters().into_iter().filter(can_watch).take(WATCHERS).collect()
     }
 }

@@ -28,7 +28,7 @@ pub enum Purpose {
     SignIn,
     /// Choosing a user's password once.
     Welcome,
-    /// The same for a user with a second factor. A release that would not ask for it does not know these codes.
+    /// The same for a user with a second factor.
     WelcomeWithFactor,
 }
 

@@ -5,12 +5,12 @@ use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
-use super::machines::{MOST_NAMED, Machines, is_fenced};
+use super::machines::{MOST_NAMED, Machines};
 
 /// For example `attic's disk does not answer.`, for each machine that is not fit.
 pub(super) fn sentences(facts: &SummaryFacts<'_>, machines: &Machines) -> Vec<String> {
     let sentence = |id: NodeId| match facts.view.fitness(&id) {
-        _ if is_fenced(facts, id) => Some(format!("{id} needs an upgrade.")),
+        _ if facts.view.is_fenced(&id) => Some(format!("{id} needs an upgrade.")),
         Fitness::Fit => None,
         Fitness::SlowDisk => Some(format!("{id}'s disk is slow.")),
         Fitness::SlowLinks => Some(format!("{id}'s network is slow.")),
@@ -27,7 +27,7 @@ pub(super) fn sentences(facts: &SummaryFacts<'_>, machines: &Machines) -> Vec<St
 pub(super) fn remedies(facts: &SummaryFacts<'_>, machines: &Machines) -> Vec<Remedy> {
     let remedy = |id: NodeId| {
         let (action, text) = match facts.view.fitness(&id) {
-            _ if is_fenced(facts, id) => ("upgrade-machine", format!("Upgrade KeplerFS on {id}.")),
+            _ if facts.view.is_fenced(&id) => ("upgrade-machine", format!("Upgrade KeplerFS on {id}.")),
             // A slow disk is a problem of health, with a remedy of its own.
             Fitness::Fit | Fitness::SlowDisk => return None,
             Fitness::SlowLinks => ("check-network", format!("Check the cable or the Wi-Fi of {id}.")),

@@ -6,7 +6,7 @@ use kepler_api::{
     DiskId, DiskState, DiskStatus, Health, MachinePresence, MachineState, NodeHealth, ProblemKind,
 };
 use kepler_types::node_id::NodeId;
-use kepler_types::view::{Member, State};
+use kepler_types::view::State;
 
 use super::SummaryFacts;
 use crate::health::disks::is_missing;
@@ -125,10 +125,6 @@ pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
     format!("{} {}", named(nodes), verb(nodes.len() as u64, "is", "are"))
 }
 
-pub(super) fn is_fenced(facts: &SummaryFacts<'_>, node: NodeId) -> bool {
-    facts.view.member(&node).is_some_and(Member::is_fenced)
-}
-
 fn is_registered(node: &NodeHealth) -> bool {
     node.standing.as_ref().is_some_and(|standing| standing.is_registered)
 }
@@ -181,7 +177,7 @@ fn presence(
     restored: &BTreeSet<NodeId>,
 ) -> MachinePresence {
     let id = node.node;
-    if facts.view.fitness(&id).is_unfit() || is_fenced(facts, id) {
+    if facts.view.fitness(&id).is_unfit() || facts.view.is_fenced(&id) {
         return MachinePresence::new(id, MachineState::Unfit, None);
     }
     if !node.answered && !is_excused(facts, health, node) {

@@ -51,7 +51,7 @@ impl Home {
         }));
         let facts = Facts {
             roster: Some(&roster),
-            states: &view.members().map(|member| (member.id, member.state)).collect(),
+            states: &view.members().map(|member| (member.id, view.state_in_gossip(member))).collect(),
             successors: &NOBODY,
             standing: Ok(()),
             keys_at_risk: None,

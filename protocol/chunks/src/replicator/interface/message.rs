@@ -37,7 +37,7 @@ pub enum Question {
     /// Adopt these references, and promise to keep the chunk.
     #[n(2)]
     Vouch(#[n(0)] Vouch),
-    /// The same for each of these chunks, at most [`MAX_CHUNKS`] with [`MAX_DOTS`] references together. Since
+    /// The same for each of these chunks, at most [`MAX_CHUNKS`] with [`MAX_DOTS`] references together.
     #[n(3)]
     VouchAll(#[n(0)] Vec<Vouch>),
     /// Asks for the pieces held of at most [`MAX_CHUNKS`] chunks.
