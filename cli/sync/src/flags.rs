@@ -43,10 +43,10 @@ pub struct Sync {
     /// What is left out.
     #[command(flatten)]
     pub rules: Rules,
-    /// In a download too, neither copy nor delete what the local folder's .keplerignore files list.
+    /// Do not download what the local folder's .keplerignore files list.
     #[arg(long, conflicts_with = "control")]
     pub keplerignore: bool,
-    /// Also upload what the .keplerignore files list.
+    /// Also upload what the .keplerignore files list, or let a download delete it.
     #[arg(long, conflicts_with = "keplerignore")]
     pub no_keplerignore: bool,
     /// Print only errors.

@@ -112,7 +112,8 @@ fn refuse_overlap(trees: &Trees<'_>) -> Result<(), Failure> {
 
 fn judge(survey: &Survey, consent: Consent, source: &str, target: &str) -> Verdict {
     let is_source_empty = survey.source_files == 0 && survey.deletions > 0 && !consent.force;
-    let no_files = format!("{source} has no files, or only excluded ones (is its disk mounted?)");
+    let hint = if source.starts_with("kepler:") { "" } else { " (is its disk mounted?)" };
+    let no_files = format!("{source} has no files, or only excluded ones{hint}");
     let files = format!("{} of {} in {target}", survey.deleted_files, count(survey.target_files, "file"));
     if is_source_empty && !consent.is_attended {
         return Verdict::Refuse(format!("{no_files}; add --force to delete {files}"));

@@ -163,7 +163,7 @@ impl IgnoreFiles {
     /// The folder's file cannot be read or has a rule that cannot be used, or there are too many rules.
     pub fn enter(&self, folder: &str, place: &Path, has: impl Fn(&str) -> bool) -> io::Result<()> {
         let in_file = |error: io::Error| io::Error::new(error.kind(), format!("read its {NAME}: {error}"));
-        let text = if has(NAME) { read(&place.join(NAME)).map_err(in_file)? } else { None };
+        let text = if has(NAME) { Some(read(&place.join(NAME)).map_err(in_file)?) } else { None };
         let mut by_folder = self.by_folder.write();
         let below = by_folder.range(folder.to_owned()..).map_while(|(path, _)| path.strip_prefix(folder));
         let is_gone = |rest: &&str| rest.split_inclusive('/').next().is_some_and(|name| !has(name));
@@ -201,16 +201,17 @@ impl IgnoreFiles {
 }
 
 /// `None` unless it is a regular file.
-fn read(path: &Path) -> io::Result<Option<String>> {
+fn read(path: &Path) -> io::Result<String> {
+    // A link may come from another user, and lead to a private file whose lines an error would show.
     if !path.symlink_metadata()?.is_file() {
-        return Ok(None);
+        return Err(io::Error::other("it is a symbolic link or a special file: replace it by a copy"));
     }
     let mut bytes = Vec::new();
     files::open_without_blocking(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > MAX_FILE_BYTES {
         return Err(io::Error::other("it is larger than 64 KiB"));
     }
-    decode(&bytes).map(Some)
+    decode(&bytes)
 }
 
 #[cfg(test)]

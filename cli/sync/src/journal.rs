@@ -91,7 +91,7 @@ impl Journal {
     pub fn vouches_for(&self, source: &Item, target: &Item) -> bool {
         let is_upload = source.version.is_none();
         let (local, stored) = if is_upload { (source, target) } else { (target, source) };
-        if self.known.is_empty() {
+        if self.is_empty() {
             // Without any facts, the clocks of both sides are the best evidence short of reading every file.
             let times = source.changed.or(source.mtime).zip(target.changed);
             let is_older =
@@ -111,6 +111,11 @@ impl Journal {
             Some(version) => self.has(Fact::Version(&source.path, version)),
             None => self.has(local_fact(local)),
         }
+    }
+
+    /// Whether no sync of these folders has been recorded.
+    pub const fn is_empty(&self) -> bool {
+        self.known.is_empty()
     }
 
     /// Whether a local file is known to be as a sync has sent, fetched or compared it.

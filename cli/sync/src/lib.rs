@@ -25,6 +25,7 @@ mod remote;
 mod rule_files;
 mod trees;
 mod two_way;
+mod unsent_files;
 
 use std::path::Path;
 use std::pin::pin;
@@ -60,6 +61,7 @@ use self::pull::Pull;
 use self::push::Push;
 use self::trees::Trees;
 pub use self::two_way::control;
+use self::unsent_files::UnsentFiles;
 use crate::exclude::Filter;
 use crate::flags::Sync;
 
@@ -140,7 +142,13 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
             warnings.add(Warning::NotChecked, &format!("kepler:{prefix}"));
             false
         });
+    let unsent = if sync.delete && trees.filter.ignore_files.is_none() && !sync.no_keplerignore {
+        Some(Rc::new(UnsentFiles::read(local, trees.filter.clone(), boundary()).await))
+    } else {
+        None
+    };
     let mut options = Options {
+        unsent,
         delete: sync.delete,
         max_delete: sync.max_delete,
         // So that the merge passes on files that look unchanged too.

@@ -30,10 +30,16 @@ pub fn walk_within(root: PathBuf, filter: Filter, boundary: Boundary, focus: Foc
     spawn(Command::TwoWaySync, root, filter, boundary, focus)
 }
 
-/// Has the filter read the ignore files of a tree. It looks at no other file.
-pub async fn read_ignore_files(root: PathBuf, filter: Filter, boundary: Boundary) {
+/// Has the filter read the ignore files of a tree. It looks at no other file. Returns what could not be read.
+pub async fn read_ignore_files(root: PathBuf, filter: Filter, boundary: Boundary) -> Vec<Item> {
     let mut items = spawn(Command::ReadIgnoreFiles, root, filter, boundary, Focus::everything());
-    while items.recv().await.is_some() {}
+    let mut unreadable = Vec::new();
+    while let Some(item) = items.recv().await {
+        if matches!(item.kind, Kind::Unreadable(_)) {
+            unreadable.push(item);
+        }
+    }
+    unreadable
 }
 
 fn spawn(

@@ -28,7 +28,7 @@ const MAX_PAGES: usize = 20;
 /// The most past versions that are compared chunk by chunk, in case the store has cut them otherwise.
 const MAX_COMPARISONS: usize = 16;
 
-const REMEDY: &str = "move it away or upload it, or add --force to replace it";
+const REMEDY: &str = "move it away to keep it, or add --force to replace it";
 
 pub struct LocalEdits<'a> {
     client: &'a Client,

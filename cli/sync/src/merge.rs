@@ -14,6 +14,7 @@ use kepler_local::platform::HAS_LINKS;
 use kepler_protocol::name::Name;
 
 use crate::journal::Journal;
+use crate::unsent_files::UnsentFiles;
 
 /// Something to do at the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +81,8 @@ pub struct Options {
     pub checksum: bool,
     /// Without it, files of the same size and time are equal. With it, they are compared unless it vouches for them.
     pub journal: Option<Rc<Journal>>,
+    /// What is not deleted from a local target.
+    pub unsent: Option<Rc<UnsentFiles>>,
     /// Keep files that are newer in the target.
     pub update: bool,
     /// The folder of the store. A local item that could not be stored there is never deleted for being absent.
@@ -170,12 +173,17 @@ impl Merge {
             return None;
         }
         let delete = self.options.delete;
+        let unsent = self.options.unsent.as_ref().filter(|_| delete);
+        let doubt =
+            unsent.and_then(|unsent| unsent.doubt(&item.path)).map(|why| format!("not deleted: {why}"));
         let notice = match &item.kind {
             Kind::Skipped(SkipReason::Excluded) => None,
             Kind::Skipped(SkipReason::Mount(stop)) => {
                 Some(Action::LeaveOut(item.clone(), Reason::Mount(*stop)))
             }
             Kind::Unreadable(why) => Some(Action::Fail(item.clone(), why.clone())),
+            _ if unsent.is_some_and(|unsent| unsent.contains(&item.path)) => None,
+            _ if doubt.is_some() => doubt.map(|why| Action::Fail(item.clone(), why)),
             _ if delete && !self.is_storable(item) => {
                 Some(Action::LeaveOut(item.clone(), Reason::Unstorable))
             }

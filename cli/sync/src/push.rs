@@ -127,8 +127,8 @@ impl Push<'_> {
         }
         ensure!(
             self.force || is_damaged || !over.is_some_and(|over| self.is_newer_work(over, item)),
-            "{name}: the store has a newer file, which this folder has never had: add --update to keep it, or --force \
-             to replace it"
+            "{name}: the store has a newer file, which no sync of this folder has sent or fetched: add --update to keep \
+             it, or --force to replace it"
         );
         let size = if self.dry_run {
             size
@@ -164,7 +164,9 @@ impl Push<'_> {
     /// is no accident.
     fn is_newer_work(&self, stored: &Item, local: &Item) -> bool {
         let Kind::File { cid: Some(cid), .. } = stored.kind else { return false };
-        local.is_older_file_than(stored) && !self.journal.has_content(&stored.path, cid)
+        // Without a journal, a file that was put in place after the stored one was written is taken for such a return.
+        let is_put_back = self.journal.is_empty() && local.changed > stored.changed;
+        local.is_older_file_than(stored) && !is_put_back && !self.journal.has_content(&stored.path, cid)
     }
 
     /// Whether the stored file is known to be damaged. A check that fails is no reason to send or fail an unchanged file.

@@ -69,6 +69,11 @@ kepler sync work kepler:anna/work --update --quiet
 is_stored anna/work/edited theirs
 kepler sync work kepler:anna/work --force --quiet
 is_stored anna/work/edited older
+sleep 0.1
+echo oldest >work/edited
+touch -d 'last year' work/edited
+XDG_STATE_HOME=$work/upgraded kepler sync work kepler:anna/work --quiet
+is_stored anna/work/edited oldest
 ok "an older file replaces the folder's own upload, and not another machine's"
 
 mkdir home
@@ -91,15 +96,27 @@ kepler sync tree kepler:anna/all --delete --quiet
 [ "$(files anna/all)" = 4 ]
 kepler sync kepler:anna/all tree --quiet
 holds tree/app/a.env secret
-ok 'uploads neither send nor delete what a .keplerignore lists, and patterns match both forms of an accent'
+kepler sync kepler:anna/some tree --delete --force --quiet
+holds tree/app/b.env secret
+cp -r tree exact
+kepler sync kepler:anna/some exact --delete --force --no-keplerignore --quiet
+[ ! -e exact/app/b.env ]
+rm tree/c.env
+ok 'what a .keplerignore lists is neither sent nor deleted, and patterns match both forms of an accent'
 
 printf '*.env\nPriv\xe9\n' >tree/app/.keplerignore
 refuses 'save it as UTF-8' kepler sync tree kepler:anna/bad/one-way
 refuses 'save it as UTF-8' kepler put -r tree anna/bad/put
 refuses 'save it as UTF-8' kepler sync --two-way tree kepler:anna/bad/two-way
 refuses 'save it as UTF-8' kepler sync tree kepler:anna/bad/flag --exclude-from tree/app/.keplerignore
+mkdir linked
+echo '*.env' | tee linked/secret.env >linked/.gitignore
+ln -s .gitignore linked/.keplerignore
+refuses 'symbolic link' kepler sync linked kepler:anna/bad/linked
+refuses 'not deleted' kepler sync kepler:anna/home linked --delete --force
+[ -e linked/secret.env ]
 [ -z "$(kepler find anna/bad --name '*.env')" ]
-ok 'a rule file that does not decode stops its folder'
+ok 'a rule file that cannot be used stops its folder'
 
 for _ in 1 2; do true | kepler put --quiet - anna/dump; done
 kepler put --quiet <(echo good) anna/dump
