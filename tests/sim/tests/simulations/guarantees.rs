@@ -118,13 +118,16 @@ fn racing_writes_and_moves_have_one_winner_where_replicas_lose_reservations() {
     holds(&NODES, &seeds(60, 1), Setup::default(), racing, |report| report.operations[1] > 10);
 }
 
-/// In this seed a member loses its database during a move, while one peer is off and another is frozen.
+/// In this plan a member loses its database during a move, while one peer is off and another is frozen. Few plans have
+/// that, so the search keeps the plan and varies only the timing.
 #[test]
 fn a_tombstone_that_travels_without_the_moved_file_is_found() {
-    found(Bug::TombstoneAlone, 22_028_734, &[Invariant::AcknowledgedWritesSurvive], |seed| {
-        let mut options = Options { nodes: 4, ..Options::new(seed) };
+    found(Bug::TombstoneAlone, 0, &[Invariant::AcknowledgedWritesSurvive], |seed| {
+        let mut options = Options { nodes: 4, ..Options::new(22_028_734) };
         racing(&mut options);
-        run(&Plan::new(options), Setup { pages: true, ..Setup::default() })
+        let mut plan = Plan::new(options);
+        plan.options.seed = seed;
+        run(&plan, Setup { pages: true, ..Setup::default() })
     });
 }
 
