@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use kepler_protocol::api::endpoint::{GetOidc, RemoveOidc, SetOidc};
-use kepler_protocol::api::{NewOidcProvider, OidcStatus};
+use kepler_protocol::api::{NewOidcProvider, OidcConnection, OidcStatus};
 use kepler_requests::Client;
 use kepler_terminal::output::Output;
 
@@ -36,7 +36,9 @@ fn describe(status: &OidcStatus) -> String {
     let Some((issuer, client_id)) = status.issuer.as_ref().zip(status.client_id.as_ref()) else {
         return format!("There is no provider.\n{redirect}");
     };
-    let users: Vec<&str> = status.connections.iter().map(|connection| connection.user.as_str()).collect();
+    let with_account =
+        |it: &OidcConnection| format!("{} (as {})", it.user, it.name.as_ref().unwrap_or(&it.subject));
+    let users: Vec<String> = status.connections.iter().map(with_account).collect();
     let connected = if users.is_empty() {
         "Nobody has connected it. Each user does that under Account in the web UI.".to_owned()
     } else {

@@ -48,10 +48,13 @@ pub(crate) async fn offer(call: Call, _: GetOidcOffer) -> Result<api::OidcOffer,
     Ok(offer)
 }
 
-pub(crate) async fn begin_sign_in(call: Call, _: BeginOidcSession) -> Result<api::OidcDeparture, Failure> {
+pub(crate) async fn begin_sign_in(
+    call: Call,
+    BeginOidcSession { fresh }: BeginOidcSession,
+) -> Result<api::OidcDeparture, Failure> {
     let Arrival { client, is_at_home, .. } = call.arrival;
     let redirect_url = redirect_url(&call)?;
-    Ok(call.shared.services.keys.oidc_visits.begin_sign_in(redirect_url, client, is_at_home).await?)
+    Ok(call.shared.services.keys.oidc_visits.begin_sign_in(redirect_url, client, is_at_home, fresh).await?)
 }
 
 pub(crate) async fn sign_in(
@@ -103,6 +106,7 @@ impl From<OidcError> for Failure {
             }
             // 401 would say that a device is signed out.
             OidcError::Ticket(_) => Self::forbidden(detail).of_kind("bad-ticket"),
+            OidcError::StaleLogin(_) => Self::forbidden(detail).of_kind("stale-login"),
             OidcError::NotConnected => Self::forbidden(detail).of_kind("not-connected"),
             OidcError::Provider(_) | OidcError::Limit(VisitRefusal::Busy) => {
                 Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", detail)

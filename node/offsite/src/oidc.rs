@@ -19,13 +19,21 @@ use reqwest::{Client, Url};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use self::fetch::fetch;
+use self::fetch::{Subject, fetch};
 use self::id_token::{Expected, SigningKeys};
 use crate::http;
 use crate::quote::quote;
 
 /// What form encoding escapes. RFC 6749 applies it to the name and the password of Basic authentication.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The `max_age` of a fresh login, in seconds. It obliges the provider to send `auth_time`. With 0, some providers ask for ever.
+const FRESH_LOGIN_SECS: &str = "60";
+
+const DISCOVERY: Subject = Subject {
+    name: "discovery document",
+    advice_if_missing: ". Check the issuer, which may need a path such as /realms/NAME. The guide's page on people lists them",
+};
 
 /// Why a provider cannot be used: one bounded line without the client secret.
 #[derive(Debug)]
@@ -41,6 +49,16 @@ impl std::error::Error for ProviderFailure {}
 
 /// An issuer that is safe to call.
 pub struct IssuerUrl(Url);
+
+/// Who an ID token is about.
+pub struct ProviderAccount {
+    /// The provider's id of the account.
+    pub subject: String,
+    /// The provider's name for it, which is only for display.
+    pub name: Option<String>,
+    /// When its holder last proved who they are, in Unix seconds, if the provider says so.
+    pub authenticated_at: Option<u64>,
+}
 
 /// The values that tie a visit to the provider to its result.
 #[derive(Clone, Copy)]
@@ -85,7 +103,7 @@ impl DiscoveredProvider {
     pub async fn discover(issuer: &IssuerUrl) -> Result<Self, ProviderFailure> {
         let client = http::client().map_err(|error| ProviderFailure(format!("{error:#}")))?;
         let request = client.get(issuer.discovery_url());
-        let document: DiscoveryDocument = fetch(request, "discovery document", &[]).await?;
+        let document: DiscoveryDocument = fetch(request, DISCOVERY, &[]).await?;
         if !issuer.is_named_by(&document.issuer) {
             let named = quote(&document.issuer);
             return Err(ProviderFailure(format!(
@@ -113,7 +131,7 @@ impl DiscoveredProvider {
         self.keys().await.map(drop)
     }
 
-    /// Where the browser goes. With `asks_again`, the provider does not reuse the session that the browser has there.
+    /// Where the browser goes. With `asks_again`, the provider is asked not to reuse the session that the browser has there.
     pub fn authorization_url(&self, authorization: Authorization<'_>, asks_again: bool) -> String {
         let challenge = base64_simd::URL_SAFE_NO_PAD.encode_to_string(Sha256::digest(authorization.verifier));
         let mut url = self.authorization_endpoint.clone();
@@ -125,12 +143,14 @@ impl DiscoveredProvider {
             .append_pair("state", authorization.state)
             .append_pair("nonce", authorization.nonce)
             .append_pair("code_challenge", &challenge)
-            .append_pair("code_challenge_method", "S256")
-            .extend_pairs(asks_again.then_some(("prompt", "login")));
+            .append_pair("code_challenge_method", "S256");
+        if asks_again {
+            url.query_pairs_mut().append_pair("prompt", "login").append_pair("max_age", FRESH_LOGIN_SECS);
+        }
         url.into()
     }
 
-    /// Exchanges a code for an ID token, and returns the subject of that token.
+    /// Exchanges a code for an ID token, and returns the account of that token.
     ///
     /// # Errors
     /// The provider refuses the code or the secret, or its token is not valid for this authorization.
@@ -139,7 +159,7 @@ impl DiscoveredProvider {
         authorization: Authorization<'_>,
         client_secret: &str,
         code: &str,
-    ) -> Result<String, ProviderFailure> {
+    ) -> Result<ProviderAccount, ProviderFailure> {
         let Authorization { client_id, redirect_url, nonce, verifier, .. } = authorization;
         let mut form = vec![
             ("grant_type", "authorization_code"),
@@ -157,12 +177,12 @@ impl DiscoveredProvider {
         }
         let basic = base64_simd::STANDARD.encode_to_string(format!("{name}:{password}"));
         let secrets = [basic.as_str(), password.as_str(), client_secret];
-        let token = fetch::<TokenResponse>(request.form(&form), "token", &secrets);
+        let token = fetch::<TokenResponse>(request.form(&form), Subject::named("token"), &secrets);
         let (token, keys) = futures::try_join!(token, self.keys())?;
         keys.verify(&token.id_token, Expected { issuer: &self.issuer, client_id, nonce })
     }
 
     async fn keys(&self) -> Result<SigningKeys, ProviderFailure> {
-        SigningKeys::of(fetch(self.client.get(self.keys_url.clone()), "keys", &[]).await?)
+        SigningKeys::of(fetch(self.client.get(self.keys_url.clone()), Subject::named("keys"), &[]).await?)
     }
 }

@@ -37,6 +37,8 @@ pub struct OidcConnection {
     pub user: UserName,
     /// The provider's id of the account.
     pub subject: String,
+    /// The provider's name for the account, if it has sent one.
+    pub name: Option<String>,
     /// When it was made, RFC 3339.
     pub connected_at: UnixMillis,
 }

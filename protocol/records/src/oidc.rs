@@ -15,6 +15,9 @@ use minicbor::{Decode, Encode};
 /// How long a user may stay at the provider.
 pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
 
+/// How far the provider's clock may be behind when it dates a login.
+const CLOCK_LEEWAY: Duration = Duration::from_secs(60);
+
 /// The provider, or `None` once it is removed. The record stays, so that neither a late write nor a restore brings it back.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -86,6 +89,9 @@ pub struct Connection {
     pub epoch: u64,
     #[n(3)]
     pub connected_at: UnixMillis,
+    /// The provider's name for the account, which is only for display.
+    #[n(4)]
+    pub name: Option<String>,
 }
 
 impl Connection {
@@ -120,6 +126,10 @@ pub struct Ticket {
     /// `None` for a sign-in.
     #[n(6)]
     pub connector: Option<Connector>,
+    /// Whether the provider was asked for a fresh login.
+    #[n(7)]
+    #[cbor(default)]
+    pub needs_fresh_login: bool,
 }
 
 /// A device on which a user has typed their password to make a connection.
@@ -144,6 +154,13 @@ pub enum TicketRefusal {
 }
 
 impl Ticket {
+    /// Whether the provider has reused an earlier session, although it was asked for a fresh login. That session may be another
+    /// person's.
+    pub fn is_stale_login(&self, authenticated_at: UnixMillis) -> bool {
+        self.needs_fresh_login
+            && Duration::from_millis(self.issued_at.0.saturating_sub(authenticated_at.0)) > CLOCK_LEEWAY
+    }
+
     /// Checks a return from the provider with this `state`. `connector` is the caller, if it asks for a connection.
     ///
     /// # Errors

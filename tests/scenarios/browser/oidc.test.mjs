@@ -90,7 +90,8 @@ test('an admin sets a provider, and a user connects it and signs in through it',
 	await page.getByText('began in another tab or browser').waitFor();
 	await page.goto(`${node.url}/files/Zoë/`);
 	await press(page, BUTTON);
-	await continueAtProvider(page);
+	// After a sign-out the provider asks for the password again.
+	await signInAtProvider(page);
 	await page.getByRole('button', { name: 'Upload files', exact: true }).waitFor();
 	assert.equal(decodeURI(page.url()), `${node.url}/files/Zoë/`);
 

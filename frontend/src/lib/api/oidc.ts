@@ -15,7 +15,8 @@ export async function remove(): Promise<void> {
 	await request('/v1/oidc', { method: 'DELETE' });
 }
 
-export const beginSignIn = (): Promise<OidcDeparture> => json('/v1/oidc/sign-in', { method: 'POST', anonymous: true });
+/** With `fresh`, the provider must ask who is there. */
+export const beginSignIn = (fresh: boolean): Promise<OidcDeparture> => json(`/v1/oidc/sign-in${fresh ? '?fresh=1' : ''}`, { method: 'POST', anonymous: true });
 
 /** Returns a new key for this device. */
 export const signIn = async (returned: OidcReturn): Promise<string> => (await post<Token>('/v1/oidc/session', returned, { anonymous: true })).token;

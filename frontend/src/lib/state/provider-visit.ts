@@ -36,5 +36,6 @@ export async function finishVisit({ purpose, ticket }: Visit, query: URLSearchPa
 	const returned = { ticket, code: query.get('code') ?? '', state: query.get('state') ?? '' };
 	if (purpose === 'connect') return api.oidc.connect(returned);
 	const token = await api.oidc.signIn({ ...returned, device: deviceName(navigator) });
+	session.setNeedsFreshLogin(false);
 	if (!(await session.signIn(token, true))) throw new Error('This sign-in has ended already. Try again.');
 }

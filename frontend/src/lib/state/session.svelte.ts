@@ -239,10 +239,20 @@ export class Session {
 	/** Forgets the token at once, in every tab, and revokes the key of a user's device. @throws if that key stays valid. */
 	async signOut(): Promise<void> {
 		const revoked = this.me?.user && api.access.revoke(this.me.id);
+		this.setNeedsFreshLogin(true);
 		this.setStays(false);
 		this.#change(null);
 		this.#tell({ token: null });
 		await revoked;
+	}
+
+	/** Whether this browser was signed out since the provider last asked who is there. Its session at the provider may have lived on. */
+	needsFreshLogin(): boolean {
+		return load('local', 'needs-fresh-login', (value) => value === true) ?? false;
+	}
+
+	setNeedsFreshLogin(isNeeded: boolean): void {
+		save('local', 'needs-fresh-login', isNeeded || null);
 	}
 
 	/** Calls back on sign-out and before another person's token takes effect, until the returned function is called. */

@@ -29,23 +29,40 @@ struct ErrorResponse {
     error_description: Option<String>,
 }
 
-/// The JSON that the provider answers. `subject` names it in errors, and none of `secrets` appears there.
+/// What a request is for, in the words of its errors.
+#[derive(Clone, Copy)]
+pub(super) struct Subject {
+    pub name: &'static str,
+    /// Added if the address has no such document.
+    pub advice_if_missing: &'static str,
+}
+
+impl Subject {
+    pub const fn named(name: &'static str) -> Self {
+        Self { name, advice_if_missing: "" }
+    }
+}
+
+/// The JSON that the provider answers. None of `secrets` appears in an error.
 pub(super) async fn fetch<T: DeserializeOwned>(
     request: RequestBuilder,
-    subject: &str,
+    subject: Subject,
     secrets: &[&str],
 ) -> Result<T, ProviderFailure> {
-    let failure =
-        |cause: &str| ProviderFailure(format!("cannot get the provider's {subject}: {}", quote(cause)));
+    let failure = |cause: &str| {
+        ProviderFailure(format!("cannot get the provider's {}: {}", subject.name, quote(cause)))
+    };
+    let missing = |cause: &str| ProviderFailure(format!("{}{}", failure(cause), subject.advice_if_missing));
     let (status, body) = read(request).await.map_err(|cause| failure(&cause))?;
     if !status.is_success() {
-        return Err(failure(&refusal(status, &body, secrets)));
+        let cause = refusal(status, &body, secrets);
+        return Err(if status == StatusCode::NOT_FOUND { missing(&cause) } else { failure(&cause) });
     }
     serde_json::from_slice(&body).map_err(|error| {
         if error.is_data() {
             failure(&hide(&error.to_string(), secrets))
         } else {
-            failure("its answer is not JSON")
+            missing("its answer is not JSON")
         }
     })
 }

@@ -3,16 +3,19 @@
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation};
+use kepler_types::wording::one_line;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::ProviderFailure;
+use super::{ProviderAccount, ProviderFailure};
 use crate::quote::quote;
 
 /// The most keys that are tried on one token.
 const MAX_CANDIDATES: usize = 16;
 
 const MAX_SUBJECT_BYTES: usize = 255;
+
+const MAX_NAME_BYTES: usize = 100;
 
 /// How far the provider's clock may be behind this node's.
 const CLOCK_LEEWAY_SECS: u64 = 60;
@@ -41,6 +44,15 @@ struct Claims {
     aud: Value,
     azp: Option<String>,
     nonce: Option<String>,
+    // Providers differ in the types of these, which must not spoil a token.
+    #[serde(default)]
+    auth_time: Value,
+    #[serde(default)]
+    preferred_username: Value,
+    #[serde(default)]
+    email: Value,
+    #[serde(default)]
+    name: Value,
 }
 
 /// The public keys with which a provider signs, each with its id.
@@ -63,8 +75,8 @@ impl SigningKeys {
         Ok(Self(keys))
     }
 
-    /// The subject of a valid token.
-    pub fn verify(&self, token: &str, expected: Expected<'_>) -> Result<String, ProviderFailure> {
+    /// The account of a valid token.
+    pub fn verify(&self, token: &str, expected: Expected<'_>) -> Result<ProviderAccount, ProviderFailure> {
         let claims = self.decode(token, expected)?;
         let has_other_audiences = claims.aud.as_array().is_some_and(|audiences| audiences.len() > 1);
         if claims.azp.map_or(has_other_audiences, |party| party != expected.client_id) {
@@ -76,7 +88,13 @@ impl SigningKeys {
         if !(1..=MAX_SUBJECT_BYTES).contains(&claims.sub.len()) || claims.sub.contains(char::is_control) {
             return Err(refused("has no valid subject"));
         }
-        Ok(claims.sub)
+        let names = [&claims.preferred_username, &claims.email, &claims.name];
+        let name = names.into_iter().filter_map(Value::as_str).find(|name| !name.trim().is_empty());
+        Ok(ProviderAccount {
+            name: name.map(|name| one_line(name, MAX_NAME_BYTES)),
+            authenticated_at: claims.auth_time.as_f64().map(|seconds| seconds as u64),
+            subject: claims.sub,
+        })
     }
 
     /// Checks the signature, the issuer, the audience and the expiry.

@@ -97,6 +97,36 @@ fn assert_refused(answer: &Answer, status: u16, words: &str) {
 }
 
 #[tokio::test]
+async fn an_earlier_session_at_the_provider_neither_connects_nor_undoes_a_sign_out() {
+    let home = Household::start().await;
+    let connections =
+        async || home.gateway.by(&home.anna, "GET /v1/oidc", "").await.json()["connections"].take();
+    assert_eq!(connections().await[0]["name"], "anna");
+
+    home.provider.state().faults.claims =
+        json!({ "auth_time": now() - 3_600, "preferred_username": "ben\n" });
+    assert_refused(&home.connect(&home.anna, "account-2").await, 403, "answered for ben ,");
+    assert_eq!(connections().await[0]["subject"], SUBJECT);
+    assert_eq!(home.sign_in(SUBJECT).await.status, 200);
+
+    let fresh_sign_in = async || {
+        let departure = home.gateway.post("/v1/oidc/sign-in?fresh=1", "").await.json();
+        assert!(departure["authorization_url"].as_str().unwrap().contains("&prompt=login&max_age="));
+        home.finish(&home.provider.authorize(&departure, SUBJECT)).await
+    };
+    assert_refused(&fresh_sign_in().await, 403, "sign out at the provider");
+    home.provider.state().faults.claims = json!({ "auth_time": now() });
+    assert_eq!(fresh_sign_in().await.status, 200);
+}
+
+#[tokio::test]
+async fn an_issuer_without_a_discovery_document_gets_advice_on_its_path() {
+    let home = Household::start().await;
+    let issuer = format!("{}/elsewhere", home.provider.issuer.trim_end_matches('/'));
+    assert_refused(&home.set(&issuer, CLIENT_SECRET).await, 424, "Check the issuer");
+}
+
+#[tokio::test]
 async fn a_subject_signs_in_the_user_who_connected_it_and_has_typed_no_password() {
     let home = Household::start().await;
     let offer = home.gateway.get("/v1/oidc/offer").await.json();

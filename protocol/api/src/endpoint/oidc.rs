@@ -43,7 +43,11 @@ endpoint! {
 
 endpoint! {
     /// Begins a sign-in through the provider.
-    pub struct BeginOidcSession;
+    #[derive(Default)]
+    pub struct BeginOidcSession {
+        /// Whether the provider must ask who is there, even if the browser is signed in at the provider.
+        pub fresh: bool,
+    }
     Post "/v1/oidc/sign-in": Nothing => Json<api::OidcDeparture>,
     audience: Audience::Public,
     success: "Where the browser goes.",

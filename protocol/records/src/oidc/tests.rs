@@ -19,7 +19,19 @@ fn ticket(connector: Option<Connector>) -> Ticket {
         verifier: String::new(),
         issued_at: UnixMillis(1_000),
         connector,
+        needs_fresh_login: false,
     }
+}
+
+#[test]
+fn a_login_from_before_the_visit_is_stale_only_if_a_fresh_one_was_asked_for() {
+    let mut ticket = Ticket { issued_at: UnixMillis(100_000), ..ticket(None) };
+    assert!(!ticket.is_stale_login(UnixMillis(0)));
+    ticket.needs_fresh_login = true;
+    assert_eq!(
+        [39_000, 40_000, 200_000].map(|at| ticket.is_stale_login(UnixMillis(at))),
+        [true, false, false]
+    );
 }
 
 #[test]

@@ -32,7 +32,7 @@
 			{:else if isAtReturnOrigin}<button class="button small" onclick={() => (dialog = 'connect')}>Connect…</button>{/if}
 		</header>
 		<p class="body muted break">
-			{#if own}<strong>Connected</strong> since {day(own.connected_at)}. Your password works too.
+			{#if own}<strong>Connected</strong> to the account <bdi translate="no">{own.name ?? own.subject}</bdi> since {day(own.connected_at)}. Your password works too.
 			{:else}<strong>Not connected.</strong> Connect your account there, to sign in without your password.{/if}
 			{#if returnUrl && !isAtReturnOrigin}This works only at <a href={returnUrl} translate="no">{new URL(returnUrl).host}</a>.{/if}
 		</p>

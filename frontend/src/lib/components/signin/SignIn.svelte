@@ -46,7 +46,7 @@
 	/** The tab leaves after the request, because it warns of leaving while one runs. */
 	async function useProvider(): Promise<void> {
 		let departure: OidcDeparture | undefined;
-		await departing.run(async () => void (departure = await api.oidc.beginSignIn()));
+		await departing.run(async () => void (departure = await api.oidc.beginSignIn(session.needsFreshLogin())));
 		if (departure) leaveForProvider(departure, 'sign-in');
 		else submission.error = `Use your password for now. Signing in with ${provider} failed: ${departing.error}`;
 	}

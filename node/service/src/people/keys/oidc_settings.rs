@@ -54,8 +54,8 @@ impl OidcSettings {
             if let Some(connection) = stored.and_then(|stored| stored.value.0)
                 && connection.is_valid(&provider, &user)
             {
-                let Connection { subject, connected_at, .. } = connection;
-                status.connections.push(api::OidcConnection { user: user.name, subject, connected_at });
+                let Connection { subject, connected_at, name, .. } = connection;
+                status.connections.push(api::OidcConnection { user: user.name, subject, name, connected_at });
             }
         }
         status.issuer = Some(provider.issuer);

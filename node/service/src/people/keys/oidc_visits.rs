@@ -9,12 +9,13 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
-use kepler_offsite::oidc::{Authorization, DiscoveredProvider, IssuerUrl, ProviderFailure};
+use kepler_offsite::oidc::{Authorization, DiscoveredProvider, IssuerUrl, ProviderAccount, ProviderFailure};
 use kepler_records::attempts::Budget;
 use kepler_records::oidc::{Connection, Connector, Provider, Ticket, TicketRefusal};
 use kepler_store::Store;
 use kepler_types::access::{KeyId, UserName};
 use kepler_types::record::to_cbor;
+use kepler_types::time::UnixMillis;
 use tracing::{info, warn};
 
 pub(super) use self::limits::VisitLimits;
@@ -43,6 +44,11 @@ pub enum OidcError {
          Account, or ask the admin"
     )]
     NotConnected,
+    #[error(
+        "the provider did not ask who you are, and answered for {0}, which is still signed in there: sign out at the provider, and \
+         try again"
+    )]
+    StaleLogin(String),
     #[error("another person has connected this account at the provider")]
     Taken,
     #[error(transparent)]
@@ -81,18 +87,19 @@ impl OidcVisits {
         Ok(issuer.map(|issuer| issuer.host().to_owned()))
     }
 
-    /// Begins a sign-in.
+    /// Begins a sign-in. With `needs_fresh_login`, a session that the browser has at the provider does not count.
     pub fn begin_sign_in(
         &self,
         redirect_url: String,
         client: IpAddr,
         is_at_home: bool,
+        needs_fresh_login: bool,
     ) -> BoxFuture<'_, Result<api::OidcDeparture, OidcError>> {
         Box::pin(async move {
             let provider = self.settings.local_provider().await?.ok_or(OidcError::NoProvider)?;
             let _place = self.limits.admit(&Budget::of_stranger(client, is_at_home), self.store.now())?;
             let discovered = discover(&provider).await?;
-            self.depart(&provider, &discovered, redirect_url, None).await
+            self.depart(&provider, &discovered, redirect_url, None, needs_fresh_login).await
         })
     }
 
@@ -106,7 +113,8 @@ impl OidcVisits {
     ) -> BoxFuture<'_, Result<String, OidcError>> {
         Box::pin(async move {
             let budgets = Budget::of_stranger(client, is_at_home);
-            let (provider, subject) = self.redeem(&returned, None, &budgets).boxed().await?;
+            let (provider, ProviderAccount { subject, .. }) =
+                self.redeem(&returned, None, &budgets).boxed().await?;
             let mut users = self.settings.users_of(&provider, &subject).boxed().await?;
             let Some(user) = users.pop() else {
                 info!(%client, subject, "refused an account at the provider that nobody has connected");
@@ -138,7 +146,8 @@ impl OidcVisits {
         };
         self.second_factors.check_second_factor(&user, new.otp.as_deref(), false).boxed().await?;
         let connector = Connector { device: device.clone(), epoch: user.epoch };
-        self.depart(&provider, &discovered, redirect_url, Some(connector)).await
+        // Someone else's session at the provider must not become this user's connection.
+        self.depart(&provider, &discovered, redirect_url, Some(connector), true).await
     }
 
     /// Finishes a connection. It replaces any that the user has.
@@ -151,13 +160,24 @@ impl OidcVisits {
         let user = self.users.user(name).await?.ok_or(TicketRefusal::Outdated)?;
         let connector = Connector { device: device.clone(), epoch: user.epoch };
         let budgets = [Budget::Key(device.clone())];
-        let (provider, subject) = self.redeem(&returned, Some(&connector), &budgets).boxed().await?;
-        if self.settings.users_of(&provider, &subject).boxed().await?.iter().any(|other| other.id != user.id)
+        let (provider, account) = self.redeem(&returned, Some(&connector), &budgets).boxed().await?;
+        if self
+            .settings
+            .users_of(&provider, &account.subject)
+            .boxed()
+            .await?
+            .iter()
+            .any(|other| other.id != user.id)
         {
             return Err(OidcError::Taken);
         }
-        let connection =
-            Connection { provider: provider.id, subject, epoch: user.epoch, connected_at: wall_clock() };
+        let connection = Connection {
+            provider: provider.id,
+            subject: account.subject,
+            epoch: user.epoch,
+            connected_at: wall_clock(),
+            name: account.name,
+        };
         self.settings.connect(user.id, connection).await?;
         info!(user = %name, "connected an account at the provider");
         Ok(())
@@ -169,6 +189,7 @@ impl OidcVisits {
         discovered: &DiscoveredProvider,
         redirect_url: String,
         connector: Option<Connector>,
+        needs_fresh_login: bool,
     ) -> Result<api::OidcDeparture, OidcError> {
         let draw = || random::bytes::<32>().map(hex::encode);
         let ticket = Ticket {
@@ -179,10 +200,9 @@ impl OidcVisits {
             verifier: draw()?,
             issued_at: wall_clock(),
             connector,
+            needs_fresh_login,
         };
-        // Someone else's session at the provider must not become this user's connection.
-        let asks_again = ticket.connector.is_some();
-        let url = discovered.authorization_url(authorization(provider, &ticket), asks_again);
+        let url = discovered.authorization_url(authorization(provider, &ticket), needs_fresh_login);
         let sealed = crypto::seal(&self.ticket_key().await?, &to_cbor(&ticket)).map_err(WriteError::Store)?;
         Ok(api::OidcDeparture { authorization_url: url, ticket: hex::encode(sealed) })
     }
@@ -193,7 +213,7 @@ impl OidcVisits {
         returned: &api::OidcReturn,
         connector: Option<&Connector>,
         budgets: &[Budget],
-    ) -> Result<(Provider, String), OidcError> {
+    ) -> Result<(Provider, ProviderAccount), OidcError> {
         let key = self.ticket_key().await?;
         let opened = hex::decode(&returned.ticket).ok().and_then(|sealed| crypto::open(&key, &sealed));
         let ticket: Ticket =
@@ -204,10 +224,16 @@ impl OidcVisits {
         ticket.check(&provider, &returned.state, connector, wall_clock())?;
         let secret = self.settings.client_secret(&provider).await?.ok_or(OidcError::SecretLost)?;
         let discovered = discover(&provider).await?;
-        let subject = discovered.redeem(authorization(&provider, &ticket), &secret, &returned.code).await?;
+        let account = discovered.redeem(authorization(&provider, &ticket), &secret, &returned.code).await?;
 
         self.limits.refund_visit(budgets, self.store.now());
-        Ok((provider, subject))
+        if account
+            .authenticated_at
+            .is_some_and(|secs| ticket.is_stale_login(UnixMillis(secs.saturating_mul(1_000))))
+        {
+            return Err(OidcError::StaleLogin(account.name.unwrap_or_else(|| "an account".to_owned())));
+        }
+        Ok((provider, account))
     }
 
     /// It follows only from the current master secret, so a reset of the keys ends all tickets.
