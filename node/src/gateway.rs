@@ -111,6 +111,7 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         Span::current().record("client", field::display(arrival.client));
         head.extensions.insert(*arrival);
     });
+    let is_exposed = checked.as_ref().is_ok_and(|arrival| arrival.is_exposed);
     let is_s3 = match &checked {
         Ok(arrival) => applications::is_for_s3(&gateway.s3, &head, resource, *arrival, only_s3).await,
         Err(_) => only_s3,
@@ -170,6 +171,9 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
             }
         }
     };
+    if is_exposed && response.status() == StatusCode::UNAUTHORIZED {
+        response = guard::plain_http::refuse_outsider().into_response();
+    }
     // Another member's UI probes `/healthz` when its own node is down.
     let for_pages_of_others = resource.is_some_and(Resource::is::<CheckLiveness>) || is_s3;
     let resource_policy = if for_pages_of_others { "cross-origin" } else { "same-origin" };

@@ -237,8 +237,8 @@ impl Node {
             && !services.https.served.is_enabled()
         {
             warn!(
-                "over plain HTTP, keys, tokens and files are sent unencrypted: beyond a trusted network, use `kepler https enable`, \
-                 TLS_CERT_FILE and TLS_KEY_FILE, or an https proxy"
+                "browsers, S3 and WebDAV use plain HTTP, which works only in the home network: for access from outside, use \
+                 `kepler https enable`, TLS_CERT_FILE and TLS_KEY_FILE, or an https proxy"
             );
         }
         services.address.set_public_url(config.network.public_urls.first().map(ToString::to_string));

@@ -25,7 +25,7 @@ pub use self::certificate::Certificate;
 pub use self::command::write_manual;
 use self::command::{COMMAND, PRINT_CONFIG};
 pub use self::host::{Authority, Host, InvalidHost, Seed};
-pub use self::proxy::{PublicUrl, TrustedProxies};
+pub use self::proxy::{IpNetworks, PublicUrl};
 use self::reader::{Reader, Setting, Source};
 pub use self::secret::{ApiTokens, ClusterKey};
 pub use self::settings::logs::LogConfig;

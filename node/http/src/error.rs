@@ -39,6 +39,8 @@ pub struct Failure {
     /// Boxed, for failures are rare and results are passed around.
     problem: Box<Problem>,
     headers: Box<HeaderMap>,
+    /// HTML that is sent in place of the problem.
+    page: Option<&'static str>,
 }
 
 impl Failure {
@@ -51,7 +53,7 @@ impl Failure {
             _ => kind[..1].to_uppercase() + &kind[1..].replace('-', " "),
         };
         let problem = Problem::new(kind.to_owned(), title, status.as_u16(), detail.into());
-        Self { status, problem: Box::new(problem), headers: Box::default() }
+        Self { status, problem: Box::new(problem), headers: Box::default(), page: None }
     }
 
     pub fn with_header(mut self, name: HeaderName, value: &str) -> Self {
@@ -64,6 +66,11 @@ impl Failure {
     /// Gives the problem a more specific type.
     pub fn of_kind(self, kind: &str) -> Self {
         Self { headers: self.headers, ..Self::new(self.status, kind, self.problem.detail) }
+    }
+
+    /// Answers a browser with a page.
+    pub fn with_page(self, status: StatusCode, page: &'static str) -> Self {
+        Self { status, page: Some(page), ..self }
     }
 
     /// Names the cause, where the problem's type has several.
@@ -236,11 +243,14 @@ impl Failure {
     }
 
     pub fn into_response(self) -> Response {
-        let mut response = Response::new(self.to_json().into());
+        let (mut response, media_type) = match self.page {
+            Some(page) => (Response::new(page.into()), "text/html; charset=utf-8"),
+            None => (Response::new(self.to_json().into()), PROBLEM_JSON),
+        };
         *response.status_mut() = self.status;
         *response.headers_mut() = *self.headers;
         let headers = response.headers_mut();
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response
     }

@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use kepler_base::config::TrustedProxies;
+use kepler_base::config::IpNetworks;
 use warp::http::HeaderMap;
 
 /// Headers by which a proxy or a tunnel shows itself.
@@ -25,7 +25,7 @@ pub struct ForwardedRequest<'a> {
 
 impl<'a> ForwardedRequest<'a> {
     /// Reads the headers of a request that came from `peer`.
-    pub fn read(headers: &'a HeaderMap, peer: IpAddr, proxies: &TrustedProxies) -> Self {
+    pub fn read(headers: &'a HeaderMap, peer: IpAddr, proxies: &IpNetworks) -> Self {
         let mut client = peer.to_canonical();
         if !proxies.contains(client) {
             return Self { client, host: None, is_https: None };
@@ -47,7 +47,7 @@ impl<'a> ForwardedRequest<'a> {
 }
 
 /// Whether the request has passed a proxy that is not trusted or does not name its client, which may then be anywhere.
-pub fn hides_client(headers: &HeaderMap, peer: IpAddr, proxies: &TrustedProxies) -> bool {
+pub fn hides_client(headers: &HeaderMap, peer: IpAddr, proxies: &IpNetworks) -> bool {
     if !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
         return false;
     }
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn only_a_chain_of_trusted_proxies_shows_the_client() {
-        let proxies = TrustedProxies::parse("10.0.0.0/30").unwrap();
+        let proxies = IpNetworks::parse("10.0.0.0/30").unwrap();
         for (peer, name, value, is_hidden) in [
             ("10.0.0.9", "accept", "*/*", false),
             ("10.0.0.9", "x-forwarded-for", "10.0.0.7", true),
@@ -102,7 +102,7 @@ mod tests {
         .into_iter()
         .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)))
         .collect();
-        let proxies = TrustedProxies::parse("10.0.0.0/30").unwrap();
+        let proxies = IpNetworks::parse("10.0.0.0/30").unwrap();
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         assert_eq!(
             ForwardedRequest::read(&headers, ip("10.0.0.1"), &proxies),

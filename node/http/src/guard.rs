@@ -1,12 +1,14 @@
 //! Checks that come before authentication: malformed requests, and requests that a foreign web page had a browser send.
 //!
 //! [`check`] applies to every request: size and framing of the head (431, 400, 411), `Host` (400), and plain HTTP where https is
-//! required (307, 400). [`check_browser`] follows for the API, the UI and WebDAV, which have no CORS: `Origin` and
+//! required (307, 400, 403). [`check_browser`] follows for the API, the UI and WebDAV, which have no CORS: `Origin` and
 //! `Sec-Fetch-Site` (403: cross-origin request), and `Sec-Fetch-Dest` (403: stored files never run as scripts). S3 uses no
 //! authority that a browser adds by itself, so it needs only the last, [`refuse_programs`].
 //!
 //! An unknown `Host` is not refused here. It may be DNS rebinding, but such a page has no credentials, so it only loses
 //! what the node grants without them ([`Arrival::is_known_host`]).
+
+pub mod plain_http;
 
 use std::net::IpAddr;
 
@@ -19,6 +21,7 @@ use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
 
+use self::plain_http::Route;
 use crate::Config;
 use crate::error::Failure;
 use crate::forwarded::{ForwardedRequest, hides_client};
@@ -53,6 +56,8 @@ pub struct Arrival {
     pub initiator: Initiator,
     /// Whether the client used plain HTTP and the cluster's local name, which any device in any network can answer for.
     pub is_by_local_name: bool,
+    /// Whether the request has crossed the internet unencrypted. It may then only read what is public.
+    pub is_exposed: bool,
 }
 
 /// Why [`Arrival::admits`] refuses a caller.
@@ -105,6 +110,7 @@ pub fn check(
     let is_at_home = is_at_home(forwarded.client, ends.local)
         && !hides_client(&head.headers, ends.peer, &config.trusted_proxies);
     let client = forwarded.client;
+    let forwarded_as_https = forwarded.is_https;
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
         original.port.is_some() || sent.as_ref().is_none_or(|sent| sent.host != original.host)
@@ -124,9 +130,9 @@ pub fn check(
         initiator(head, host.as_ref(), is_https, config)
     };
     let is_by_local_name = !is_https && host.as_ref().is_some_and(is_local_name);
-    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator, is_by_local_name };
-    plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
-    Ok(arrival)
+    let route = Route { local: ends.local, peer: ends.peer, client, is_tls: ends.is_tls, forwarded_as_https };
+    let is_exposed = plain_http::check(head, resource, host.as_ref(), route, config)?;
+    Ok(Arrival { client, is_known_host, is_https, is_at_home, initiator, is_by_local_name, is_exposed })
 }
 
 /// Refuses a head that is too large, or that does not say where its body ends.
@@ -159,51 +165,6 @@ fn framing(head: &Parts, config: &Config) -> Result<(), Failure> {
         ));
     }
     Ok(())
-}
-
-/// Redirects a browser's plain request to https. A program is refused instead, or it would go on sending its key in the clear.
-///
-/// With automatic https, the home network keeps plain HTTP: the name may not resolve there, or the internet may be down.
-fn plain_http(
-    head: &Parts,
-    resource: Option<Resource>,
-    host: Option<&Authority>,
-    (ends, arrival): (Endpoints, Arrival),
-    config: &Config,
-) -> Result<(), Failure> {
-    let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let is_browser = matches!(head.method, Method::GET | Method::HEAD)
-        && !head.headers.contains_key(header::AUTHORIZATION)
-        && !config.only_s3
-        && (matches!(resource, Some(Resource::Page))
-            || header(header::ACCEPT).is_some_and(|types| types.contains("text/html")));
-    let (origin, detail) = match config.https.url() {
-        _ if ends.is_tls => return Ok(()),
-        _ if config.tls.is_some() => (
-            header(header::HOST).map(|host| format!("https://{host}")),
-            "this node speaks https: write https:// in its address".to_owned(),
-        ),
-        Some(url) if !arrival.is_https => {
-            let is_old_bookmark = is_browser
-                && config.https.certificate().is_some()
-                && host.is_some_and(|host| host.host == url.host);
-            // A proxy at home may use plain HTTP, wherever its client is.
-            if is_at_home(arrival.client, ends.local) && !is_old_bookmark {
-                return Ok(());
-            }
-            (Some(url.to_string()), format!("plain HTTP works only in the home network: use {url}"))
-        }
-        _ => return Ok(()),
-    };
-    Err(match origin.zip(head.uri.path_and_query()).filter(|_| is_browser) {
-        // Browsers would remember a permanent redirect after https is turned off.
-        Some((origin, path)) => Failure::new(StatusCode::TEMPORARY_REDIRECT, "use-https", detail)
-            .with_header(header::LOCATION, &format!("{origin}{path}")),
-        None => {
-            let refusal = Failure::bad_parameter(detail).with_header(header::CONNECTION, "close");
-            if config.tls.is_some() { refusal.because("https-only") } else { refusal }
-        }
-    })
 }
 
 fn forwarded_host(text: &str) -> Result<(Authority, HeaderValue), Failure> {

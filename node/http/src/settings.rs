@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use kepler_base::config::{Host, PublicUrl, TrustedProxies};
+use kepler_base::config::{Host, IpNetworks, PublicUrl};
 use kepler_service::ServedCertificate;
 
 use crate::access::{Access, AccessControl};
@@ -18,7 +18,9 @@ pub struct Config {
     /// S3 endpoints, whose subdomains name buckets.
     pub s3_domains: Vec<Host>,
     /// The peers whose `X-Forwarded-*` headers are believed.
-    pub trusted_proxies: TrustedProxies,
+    pub trusted_proxies: IpNetworks,
+    /// The clients outside the home that may use plain HTTP.
+    pub plain_http_networks: IpNetworks,
     /// `MDNS`: the cluster's local name leads here.
     pub mdns: bool,
     /// Who may do what.
@@ -51,6 +53,7 @@ impl Config {
             public_urls: network.public_urls.clone(),
             s3_domains: network.s3_domains.clone(),
             trusted_proxies: network.trusted_proxies.clone(),
+            plain_http_networks: network.plain_http_networks.clone(),
             mdns: network.mdns,
             access,
             tls: security.certificate.clone().map(Tls::new),

@@ -152,6 +152,7 @@ pub(super) fn save_login(output: &Output, login: &Login) -> Result<()> {
     match Login::load(&path)?.and_then(|saved| saved.cluster) {
         Some(earlier) if login.url.starts_with("http:") => {
             let mut cluster = PinnedCluster::new(earlier.certificate);
+            cluster.id = earlier.id;
             cluster.addresses = earlier.addresses;
             cluster.local_name = earlier.local_name;
             with_pin(login, cluster).save(&path)
@@ -358,8 +359,8 @@ impl WebAddress {
                 format!("The web UI is open to your local network. Forward port {port} only for https.")
             }
             Exposure::Internet => format!(
-                "Warning: port {port} is open to the internet.\n\
-                 Tokens and files cross it unencrypted until https is set up."
+                "Port {port} is open to the internet, where only `kepler` can sign in until https is set up.\n\
+                 For browsers and other apps, run `kepler https enable NAME`."
             ),
         })
     }

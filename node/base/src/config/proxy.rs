@@ -78,12 +78,12 @@ impl fmt::Display for PublicUrl {
     }
 }
 
-/// The peers whose `X-Forwarded-*` headers are believed.
+/// A set of IP addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TrustedProxies(Vec<IpNet>);
+pub struct IpNetworks(Vec<IpNet>);
 
-impl TrustedProxies {
-    /// Parses the value of `TRUSTED_PROXIES`: IP addresses and networks in CIDR notation.
+impl IpNetworks {
+    /// Parses IP addresses and networks in CIDR notation.
     ///
     /// # Errors
     /// The first entry that is neither.
@@ -96,7 +96,6 @@ impl TrustedProxies {
         entries(text, network).map(Self)
     }
 
-    /// Whether an address belongs to a trusted proxy.
     pub fn contains(&self, ip: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(&ip.to_canonical()))
     }
@@ -141,7 +140,7 @@ mod tests {
 
     #[test]
     fn proxies_are_addresses_or_networks() {
-        let proxies = TrustedProxies::parse("10.0.0.9, 172.16.0.1/12 [::1]").unwrap();
+        let proxies = IpNetworks::parse("10.0.0.9, 172.16.0.1/12 [::1]").unwrap();
         for (ip, is_trusted) in [
             ("10.0.0.9", true),
             ("::ffff:10.0.0.9", true),
@@ -153,7 +152,7 @@ mod tests {
             assert_eq!(proxies.contains(ip.parse().unwrap()), is_trusted, "{ip}");
         }
         for bad in ["proxy.example", "10.0.0.0/33", "10.0.0.9:80", "*"] {
-            assert!(TrustedProxies::parse(bad).is_err(), "{bad}");
+            assert!(IpNetworks::parse(bad).is_err(), "{bad}");
         }
     }
 

@@ -303,8 +303,13 @@ async fn connect_anna(gateway: &Gateway) {
     let users = records.scan::<User>().await.unwrap().records;
     let anna =
         users.into_iter().map(|stored| stored.value).find(|user| user.name.as_str() == "anna").unwrap();
-    let connection =
-        Connection { provider: 1, subject: SECRET.to_owned(), epoch: 0, connected_at: anna.created_at };
+    let connection = Connection {
+        provider: 1,
+        subject: SECRET.to_owned(),
+        name: None,
+        epoch: 0,
+        connected_at: anna.created_at,
+    };
     records.put(&anna.id, &ConnectionRecord(Some(connection)), Durability::Quorum).await.unwrap();
 }
 

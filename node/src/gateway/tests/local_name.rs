@@ -1,6 +1,6 @@
 //! Requests to `kepler-XXXX.local`. Only the gateway knows the name here, so nothing is sent by multicast.
 
-use kepler_base::config::{ApiTokens, PublicUrl, TrustedProxies};
+use kepler_base::config::{ApiTokens, IpNetworks, PublicUrl};
 use kepler_http::{Access, Config};
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ async fn sign_ins_and_keys_for_the_local_name_work_only_at_home() {
 
 #[tokio::test]
 async fn every_interface_refuses_a_home_only_key_from_outside() {
-    let trusted_proxies = TrustedProxies::parse("127.0.0.1").unwrap();
+    let trusted_proxies = IpNetworks::parse("127.0.0.1").unwrap();
     let (gateway, _) = start(Config { trusted_proxies, ..Config::default() }).await;
     gateway.store("bucket/f", "x").await;
     let token = new_key(&gateway, "/v1/keys?home_only=1", "Host: localhost").await;

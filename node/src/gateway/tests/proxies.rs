@@ -1,6 +1,6 @@
 //! Requests for other host names, through reverse proxies, and spread over several nodes.
 
-use kepler_base::config::{Anonymous, ApiTokens, ClusterKey, PublicUrl, TrustedProxies};
+use kepler_base::config::{Anonymous, ApiTokens, ClusterKey, IpNetworks, PublicUrl};
 use kepler_http::{Access, AccessControl, Config};
 
 use super::client::{Gateway, p};
@@ -85,7 +85,7 @@ async fn the_ui_works_through_a_proxy_that_replaces_the_host() {
 
 #[tokio::test]
 async fn forwarded_headers_count_only_from_a_trusted_proxy() {
-    let trusted_proxies = TrustedProxies::parse("127.0.0.1").unwrap();
+    let trusted_proxies = IpNetworks::parse("127.0.0.1").unwrap();
     let trusting = with_file(Config { trusted_proxies, ..config(Anonymous::Read) }).await;
     let other = with_file(config(Anonymous::Read)).await;
     let get = "GET /v1/files/f";

@@ -21,7 +21,7 @@ use std::time::{Duration, SystemTime};
 
 use config::host::{Host, Seed};
 use config::parse;
-use config::proxy::{PublicUrl, TrustedProxies};
+use config::proxy::{PublicUrl, IpNetworks};
 use jiff::tz::TimeZone;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
@@ -89,7 +89,7 @@ fn check_addresses(text: &str) {
     check_printing(text, |text| text.parse::<Seed>().ok());
     check_printing(text, |text| PublicUrl::parse(text).ok());
     _ = PublicUrl::parse_list(text);
-    _ = TrustedProxies::parse(text);
+    _ = IpNetworks::parse(text);
 }
 
 fn check_amounts(text: &str) {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::config::host::{Authority, Host, Seed};
 use crate::config::parse::{self, quoted};
-use crate::config::proxy::{PublicUrl, TrustedProxies};
+use crate::config::proxy::{IpNetworks, PublicUrl};
 use crate::config::reader::{Reader, declare};
 
 const MAX_SEEDS: usize = 64;
@@ -22,7 +22,8 @@ pub struct NetworkConfig {
     /// `None` if not set and the node listens on all addresses. It then uses the source address of packets to the seeds.
     pub advertise: Option<Host>,
     pub public_urls: Vec<PublicUrl>,
-    pub trusted_proxies: TrustedProxies,
+    pub trusted_proxies: IpNetworks,
+    pub plain_http_networks: IpNetworks,
     pub use_relay: UseRelay,
     pub upnp: bool,
     /// Always off on loopback.
@@ -115,7 +116,13 @@ pub fn read(reader: &mut Reader) -> NetworkConfig {
                 "IP addresses or networks of reverse proxies whose X-Forwarded-For, -Host and -Proto headers \
                  are trusted, comma separated",
             )
-            .parse(TrustedProxies::parse),
+            .parse(IpNetworks::parse),
+        plain_http_networks: declare(reader, "PLAIN_HTTP_NETWORKS")
+            .help(
+                "IP addresses or networks outside the home that may use plain HTTP too, such as a campus with \
+                 public addresses, comma separated",
+            )
+            .parse(IpNetworks::parse),
         use_relay: declare(reader, "USE_RELAY")
             .help(
                 "When other members relay connections to this node: auto (behind a NAT or firewall), always \
