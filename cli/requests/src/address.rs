@@ -127,6 +127,16 @@ pub(crate) fn with_full_local_name(url: &str) -> Option<String> {
     Some(format!("http://{}:{port}{path}", local_name(&host)?)).filter(|full| full != url)
 }
 
+/// Whether a URL works only on this machine.
+pub fn is_loopback(url: &str) -> bool {
+    let url = reqwest::Url::parse(url).ok();
+    let host = url.as_ref().and_then(reqwest::Url::host_str).unwrap_or_default();
+    match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
+        Ok(ip) => ip.is_loopback(),
+        Err(_) => host == "localhost" || host.ends_with(".localhost"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

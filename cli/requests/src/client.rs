@@ -11,11 +11,14 @@
 //! | [`roaming`], [`local_name`] | following a pinned cluster to other addresses |
 //! | [`spelling`] | the local name as people type it |
 //! | [`renewal`] | taking up a new login; telling the cluster from another server that refuses the old one |
-//! | [`tls`], [`pin`] | which certificates are trusted |
+//! | [`connections`], [`tls`], [`pin`] | connection pools, and which certificates they trust |
+//! | [`encryption`] | TLS for an http address without a pinned certificate |
 
 mod answers;
 mod call;
 mod changes;
+mod connections;
+mod encryption;
 mod failover;
 mod fitness;
 mod json;
@@ -37,17 +40,19 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use kepler_protocol::api::endpoint::GetMe;
 use parking_lot::Mutex;
 
 pub use self::call::Call;
 pub use self::changes::ScopedPage;
+use self::connections::Connections;
+use self::encryption::Channels;
+pub use self::encryption::EncryptionOffer;
 pub use self::failover::Failover;
 use self::json::read_json;
 pub use self::lines::LineReader;
 pub use self::listings::{Page, files, paged};
-use self::local_name::LocalNameResolver;
 pub use self::local_name::resolve_local_name;
 pub use self::members::has_open_gateway;
 use self::nodes::Nodes;
@@ -66,17 +71,12 @@ use crate::notice::{Listener, Notice};
 /// nodes.
 pub const SILENCE: Duration = Duration::from_secs(60);
 
-/// The limit for a silent response even while the node exchanges data, which may be for another client.
-const LONGEST_SILENCE: Duration = Duration::from_secs(1_800);
-
-/// How long an idle connection is kept. A node closes it after 20 s, and a request that is sent at that moment fails.
-const IDLE: Duration = Duration::from_secs(10);
-
 /// A client of one cluster's HTTP API.
 #[derive(Clone)]
 pub struct Client {
-    http: reqwest::Client,
-    upload: reqwest::Client,
+    /// For https, for the pinned certificate, and for addresses that stay plain.
+    connections: Connections,
+    channels: Arc<Channels>,
     /// The addresses that requests go to.
     pub nodes: Nodes,
     login: Login,
@@ -124,26 +124,9 @@ impl Client {
             return Err(Failure::Usage(why.to_owned()).into());
         }
         let trust = tls::Trust::new(&nodes, login)?;
-        let builder = || {
-            trust
-                .builder()
-                .dns_resolver(LocalNameResolver)
-                .https_only(nodes.is_pinned && !nodes.starts_at_own_node)
-                .connect_timeout(Duration::from_secs(5))
-                .pool_idle_timeout(IDLE)
-                .redirect(reqwest::redirect::Policy::none())
-                .no_proxy()
-        };
-        let http = builder().read_timeout(LONGEST_SILENCE).build().context(trust.advice())?;
-        // A read timeout runs while a body is sent, and would end every upload that takes longer.
-        let upload = builder();
-        // By default the kernel ends a connection whose peer takes nothing for 30 s, as a node behind a slow link does.
-        #[cfg(target_os = "linux")]
-        let upload = upload.tcp_user_timeout(None);
-        let upload = upload.build().context(trust.advice())?;
         Ok(Self {
-            http,
-            upload,
+            connections: Connections::new(&trust, nodes.is_pinned && !nodes.starts_at_own_node)?,
+            channels: Arc::default(),
             nodes,
             login: login.clone(),
             roaming,

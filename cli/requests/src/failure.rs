@@ -25,6 +25,12 @@ pub enum Failure {
     /// The node's certificate is not trusted, so no request was sent.
     #[error("{url} cannot be trusted: {reason}; {advice}")]
     Insecure { url: String, reason: String, advice: &'static str },
+    /// The cluster has another certificate than the login has pinned. No other node is asked.
+    #[error(
+        "your cluster at {url} has a new certificate because its keys were reset, so nothing was sent: at home, run \
+         `kepler logout` and then `kepler login` again"
+    )]
+    OutdatedLogin { url: String },
     /// Names may be missing in a listing, where all are needed.
     #[error(
         "too few nodes are up to confirm that the listing is complete, so nothing is deleted: retry \
@@ -126,7 +132,12 @@ pub trait ErrorExt {
     fn is_outage(&self) -> bool {
         matches!(
             self.failure(),
-            Some(Failure::Unreachable { .. } | Failure::Interrupted(_) | Failure::Partial)
+            Some(
+                Failure::Unreachable { .. }
+                    | Failure::OutdatedLogin { .. }
+                    | Failure::Interrupted(_)
+                    | Failure::Partial
+            )
         )
     }
 }
@@ -171,6 +182,7 @@ impl Cause {
             Some(Failure::NotFound(_)) => Self::NotFound,
             Some(
                 Failure::Unreachable { .. }
+                | Failure::OutdatedLogin { .. }
                 | Failure::Interrupted(_)
                 | Failure::Partial
                 | Failure::Unavailable(_),

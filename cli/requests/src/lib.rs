@@ -27,8 +27,8 @@ mod notice;
 pub mod step;
 
 pub use self::client::{
-    Account, Call, Client, Failover, LineReader, LoginWatch, Page, SILENCE, ScopedPage, files,
-    has_open_gateway, knows_cluster_id, paged, peer_certificate, resolve_local_name,
+    Account, Call, Client, EncryptionOffer, Failover, LineReader, LoginWatch, Page, SILENCE, ScopedPage,
+    files, has_open_gateway, knows_cluster_id, paged, peer_certificate, resolve_local_name,
 };
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};

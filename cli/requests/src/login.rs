@@ -84,12 +84,13 @@ fn json_text(bytes: &[u8]) -> String {
 impl Login {
     /// What is given, and for the rest what is kept.
     pub fn choose(given: LoginOptions, kept: Option<Self>) -> Self {
+        let known = kept.as_ref().zip(given.url.as_deref()).and_then(|(kept, url)| kept.cluster_at(url));
         let kept = kept.filter(|kept| given.url.as_ref().is_none_or(|url| kept.is_for(url)));
         let kept = kept.unwrap_or_else(|| Self { url: DEFAULT_URL.to_owned(), ..Self::default() });
         let mut cluster = match (&given.url, &given.token) {
             (None, _) => kept.cluster,
-            (Some(_), None) => kept.cluster.map(PinnedCluster::keeping_to_url),
-            (Some(_), Some(_)) => None,
+            (Some(_), None) => kept.cluster.or(known).map(PinnedCluster::keeping_to_url),
+            (Some(_), Some(_)) => known.map(PinnedCluster::keeping_to_url),
         };
         if let Some(cluster) = &mut cluster
             && given.url.as_ref().is_some_and(|url| *url != kept.url)
@@ -125,6 +126,12 @@ impl Login {
         let mut plain =
             urls.split(',').filter_map(|url| Url::parse(url).ok()).filter(|url| url.scheme() == "http");
         plain.any(|url| is_typed(&url) || cluster.is_known_at(&url)).then_some(&cluster.certificate)
+    }
+
+    /// Its cluster, if all of these addresses are known to lead there. Loopback needs no pin.
+    fn cluster_at(&self, urls: &str) -> Option<PinnedCluster> {
+        let is_known = |url: &str| !address::is_loopback(url) && self.certificate_at(url).is_some();
+        if urls.split(',').all(is_known) { self.cluster.clone() } else { None }
     }
 
     /// Whether the two differ at most in what they have learned of their cluster.
@@ -168,6 +175,16 @@ impl Login {
                 .into()
             }),
         }
+    }
+
+    /// Replaces the saved login by what `change` makes of it, if anything.
+    pub(crate) fn update(path: &Path, change: impl FnOnce(Self) -> Option<Self>) -> Result<()> {
+        let Some(changed) = Self::load(path)?.and_then(change) else { return Ok(()) };
+        // After `sudo -E`, the user could not read the file that root has written.
+        if files::is_foreign(&path.metadata()?) {
+            return Ok(());
+        }
+        changed.save(&path.canonicalize()?)
     }
 
     /// Writes the file, whole or not at all, and lets nobody else read it.
@@ -242,6 +259,11 @@ mod tests {
         let chosen = Login::choose(given.clone(), Some(pinned.clone()));
         assert!(chosen.token.is_some() && chosen.cluster.is_some_and(|cluster| cluster.keeps_to_url));
         given.token = Some("other".to_owned());
+        assert!(
+            Login::choose(given.clone(), Some(pinned.clone())).cluster.is_some(),
+            "another key uses it too"
+        );
+        given.url = Some("http://c:3,http://d:4".to_owned());
         assert!(Login::choose(given, Some(pinned)).cluster.is_none());
     }
 

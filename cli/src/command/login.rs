@@ -6,13 +6,12 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context as _, Result, ensure};
 use kepler_local::platform::host_name;
 use kepler_protocol::api::endpoint::{
-    CheckLiveness, CreateSecondFactorSession, CreateSession, GetLogin, GetMe, GetStatus,
-    IssueLoginCertificate, ListSecondFactors,
+    CreateSecondFactorSession, CreateSession, GetLogin, GetMe, GetStatus, ListSecondFactors,
 };
 use kepler_protocol::api::{CODE_REQUIRED, LoginCertificate, NewSession, Problem, SecondFactorSession};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
-use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
+use kepler_requests::{Client, Effect, EncryptionOffer, ErrorExt as _, Failure, address};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, complain};
 use serde_json::json;
@@ -119,27 +118,17 @@ async fn pin_if_possible(
     expected: Option<&LoginCertificate>,
 ) -> Result<Login> {
     let url = address::without_pages(&login.url).unwrap_or_else(|| login.url.clone());
-    let plain = Client::new(&Login { url: url.clone(), ..Login::default() })?;
-    let obstacle = match plain.call(IssueLoginCertificate).send().await {
-        Ok(certificate) => {
-            let has_changed = expected.is_some_and(|expected| *expected != certificate);
-            let cluster = Some(PinnedCluster::new(certificate).keeping_to_url());
-            let pinned = Login { url, cluster, ..Login::default() };
-            if Client::new(&pinned)?.call(CheckLiveness).response().await.is_ok() {
-                if has_changed {
-                    confirm_new_certificate(output).await?;
+    let obstacle =
+        match Client::new(&Login { url: url.clone(), ..Login::default() })?.encryption_offer().await? {
+            EncryptionOffer::Certificate(certificate) => {
+                if expected.is_some_and(|expected| *expected != certificate) {
+                    confirm_new_certificate(output, &url).await?;
                 }
-                return Ok(pinned);
+                let cluster = Some(PinnedCluster::new(certificate).keeping_to_url());
+                return Ok(Login { url, cluster, ..Login::default() });
             }
-            "TLS does not reach the node, as behind a proxy".to_owned()
-        }
-        Err(error) if error.is_outage() && url == login.url => return Err(error),
-        // A proxy may want a login of its own, or pass only some paths on.
-        Err(error) if matches!(error.status(), Some(401 | 404)) => {
-            "the server offers no certificate".to_owned()
-        }
-        Err(error) => format!("{error:#}"),
-    };
+            EncryptionOffer::Obstacle(obstacle) => obstacle,
+        };
     if expected.is_some() {
         return Err(downgrade_refusal(login.url, &obstacle));
     }
@@ -154,15 +143,16 @@ fn downgrade_refusal(url: String, obstacle: &str) -> anyhow::Error {
     Failure::Insecure { url, reason, advice }.into()
 }
 
-/// A script is only warned, so that it can log in to a cluster that was set up anew.
-async fn confirm_new_certificate(output: &Output) -> Result<()> {
-    let text = "the certificate at this address has changed since your last login: unless you are at home and the \
-                cluster was set up anew or its keys were reset, this is another server";
-    output.warn(&json!({ "type": "warning", "warning": "certificate_changed", "text": text }), text);
-    if is_interactive(output.is_json()) {
-        require_yes("Send it your password or key?").await?;
+/// Asks a person whether to trust another certificate. A script cannot tell, so it fails.
+async fn confirm_new_certificate(output: &Output, url: &str) -> Result<()> {
+    let reason = "its certificate has changed since your last login. Unless you are at home and the cluster was set up anew or \
+                  its keys were reset, this is another server";
+    if !is_interactive(output.is_json()) {
+        let advice = "no password or key was sent. To trust it, run `kepler logout` first";
+        return Err(Failure::Insecure { url: url.to_owned(), reason: reason.to_owned(), advice }.into());
     }
-    Ok(())
+    output.note(&format!("warning: {url}: {reason}"));
+    require_yes("Send it your password or key?").await
 }
 
 async fn connect(login: Login) -> Result<Client> {

@@ -45,7 +45,9 @@ pub fn to_json(error: &anyhow::Error) -> Value {
             value["status"] = (*status).into();
             "unreachable"
         }
-        Some(Failure::Unreachable { .. } | Failure::Interrupted(_)) => "unreachable",
+        Some(Failure::Unreachable { .. } | Failure::OutdatedLogin { .. } | Failure::Interrupted(_)) => {
+            "unreachable"
+        }
         Some(Failure::Partial) => "no-quorum",
         Some(Failure::Unavailable(_)) => "unavailable",
         Some(Failure::Usage(_)) => "usage",

@@ -286,6 +286,7 @@ impl Cluster {
         let mut info = api::LoginInfo {
             is_complete: members.len() == ids.len() && self.reaches_majority(),
             local_name: self.local_name(),
+            cluster_id: self.handles.roster_status.borrow().roster().map(|roster| roster.constants.cluster),
             ..api::LoginInfo::default()
         };
         members.retain(|member| member.metadata.http_port != 0);

@@ -1,5 +1,6 @@
 //! What a saved login knows of its cluster: a certificate, and addresses as hints.
 
+use kepler_types::identity::ClusterId;
 use kepler_types::time::UnixMillis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,9 @@ pub struct LoginInfo {
     /// The cluster's name in multicast DNS, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_name: Option<String>,
+    /// The cluster's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<ClusterId>,
     /// When the key ends, if it can only read because it was made while one of two machines was off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_until: Option<UnixMillis>,

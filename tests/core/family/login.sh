@@ -10,12 +10,14 @@ laptop() { env -u KEPLER_TOKEN -u KEPLER_URL kepler "$@"; }
 knows() { laptop ls && grep -F "$1" $saved; }
 
 store docs/a
-laptop login 127.0.0.1:3001/files/docs <<<"$api_token"
+laptop login 127.0.0.1:3001 <<<"$(kepler key create --read docs/ --json | jq --raw-output '.id + "." + .secret')"
+laptop login 127.0.0.1:3001/files/docs <<<"$api_token" 2>said
+grep -q 'takes up this login' said
 [ "$(jq --raw-output '.url + " " + .token' $saved)" = "$KEPLER_URL $api_token" ]
 refuses 'write http://' kepler --url https://127.0.0.1:3001 ls
 mkdir -p altered/kepler
 jq '.cluster.certificate.public_key |= .[:24] + "00000000" + .[32:]' $saved >altered/kepler/login.json
-XDG_CONFIG_HOME=$work/altered refuses 'got no key' laptop ls
+XDG_CONFIG_HOME=$work/altered refuses 'keys were reset' laptop ls
 ok 'only the pinned certificate is accepted'
 
 start 2 3
@@ -43,7 +45,7 @@ kill "$sync"
 refuses 'got no key' laptop cluster leave
 refuses 'got no key' laptop --url "$KEPLER_URL" ls
 refuses cancelled script --quiet --return --command 'kepler login' /dev/null <<<n
-grep 'has changed' <(XDG_CONFIG_HOME=$work/altered laptop login <<<"$api_token" 2>&1)
+XDG_CONFIG_HOME=$work/altered refuses 'kepler logout' laptop login <<<"$api_token"
 ok 'commands and the sync go on at machines that joined later, past another cluster'
 
 crash 2 4

@@ -170,9 +170,13 @@ on 3 answers 503 /v1/files/ben/b --request PUT --data text --oauth2-bearer "$old
 on 3 answers '401|503' /v1/me --oauth2-bearer "$(new_token "{$reader}")"
 eventually alive 2 kepler
 has_no_new_secret kepler-data/n3 ./*.log
-# A login from before would fail over to it.
+refuses 'keys were reset' laptop put --durability fast password ben/later
+echo text >docs/later
+eventually grep 'no longer accepts this login' sync.log
+refuses later on 3 by "$old_token" kepler cat ben/later
+rm docs/later
 crash 3
-ok 'the stolen node cannot join, and has no new secret'
+ok 'the stolen node cannot join, has no new secret, and gets no files from old logins'
 
 crash 2
 start 2
@@ -197,9 +201,10 @@ sign_in dora
 ben=$(on 2 sign_in ben | jq --raw-output .token)
 for node in 1 2; do [ "$(on "$node" by "$ben" kepler cat ben/a)" = ben/a ]; done
 kill -0 "$sync" || fail 'the sync has not waited for a new login'
-laptop login http://127.0.0.1:3002 <<<"$ben" 2>said
+refuses 'kepler logout' laptop login http://127.0.0.1:3002 <<<"$ben"
 grep -q 'keys were reset' said
-grep -q 'takes up this login' said
+laptop logout
+laptop login http://127.0.0.1:3002 <<<"$ben"
 echo text >docs/later
 eventually kepler cat ben/later
 kill "$sync"

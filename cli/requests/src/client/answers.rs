@@ -6,6 +6,7 @@ use reqwest::header::HeaderMap;
 use reqwest::{RequestBuilder, Response};
 use serde::de::DeserializeOwned;
 
+use super::connections::Pool;
 use super::watchdog::{AnsweredBy, PATIENCE};
 use super::{Client, read_json};
 use crate::failure::Failure;
@@ -53,8 +54,13 @@ impl Client {
     }
 
     /// Sends a request, and marks its response for [`Client::body`] if the operation serves stored data.
-    pub(super) async fn start(&self, request: RequestBuilder, serves_content: bool) -> Result<Response> {
-        let mut response = self.send(request).await?;
+    pub(super) async fn start(
+        &self,
+        request: RequestBuilder,
+        pool: Pool,
+        serves_content: bool,
+    ) -> Result<Response> {
+        let mut response = self.send(request, pool).await?;
         if serves_content {
             response.extensions_mut().insert(StoredData);
         }
@@ -72,14 +78,14 @@ impl Client {
         for _ in 1..self.nodes.count() {
             let Some(copy) = request.try_clone() else { break };
             let node = self.nodes.current();
-            let mut response = self.start(copy, serves_content).await?;
+            let mut response = self.start(copy, Pool::Calls, serves_content).await?;
             let headers = std::mem::take(response.headers_mut());
             match self.body(response, limit).await {
                 Err(Failure::Unreachable { .. }) => self.nodes.pass_over(node),
                 body => return Ok((headers, body?)),
             }
         }
-        let mut response = self.start(request, serves_content).await?;
+        let mut response = self.start(request, Pool::Calls, serves_content).await?;
         let headers = std::mem::take(response.headers_mut());
         Ok((headers, self.body(response, limit).await?))
     }

@@ -20,6 +20,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Client;
+use super::connections::Pool;
 use crate::condition::Condition;
 use crate::failure::{Effect, Failure};
 
@@ -31,6 +32,7 @@ pub(super) const MAX_JSON: usize = 1 << 30;
 pub struct Call<'a, R> {
     pub(super) client: &'a Client,
     request: RequestBuilder,
+    pool: Pool,
     /// Whether it changes nothing, so that a response that breaks off can be requested again.
     is_safe: bool,
     /// Whether its response counts against the bandwidth limit.
@@ -41,7 +43,7 @@ pub struct Call<'a, R> {
 impl Client {
     /// A call of an operation that has no body.
     pub fn call<E: Endpoint<Body = Nothing>>(&self, operation: E) -> Call<'_, E::Response> {
-        Call::new(self, &self.http, method_of::<E>(), &operation)
+        Call::new(self, Pool::Calls, method_of::<E>(), &operation)
     }
 
     /// A call of an operation with its JSON body.
@@ -50,27 +52,34 @@ impl Client {
         E: Endpoint<Body = Json<T>>,
         T: Serialize,
     {
-        Call::new(self, &self.http, method_of::<E>(), &operation).map(|request| request.json(body))
+        Call::new(self, Pool::Calls, method_of::<E>(), &operation).map(|request| request.json(body))
     }
 
     /// A call with a body of any length. No timeout covers it, so the caller watches its progress.
     pub fn call_streaming<E: Endpoint<Body = Raw>>(&self, operation: E, body: Body) -> Call<'_, E::Response> {
-        Call::new(self, &self.upload, method_of::<E>(), &operation).map(|request| request.body(body))
+        Call::new(self, Pool::Uploads, method_of::<E>(), &operation).map(|request| request.body(body))
     }
 
     /// The headers that a `GET` operation would answer with. The error has a status, but no explanation.
     pub async fn head<E: Endpoint<Body = Nothing>>(&self, operation: E) -> Result<HeaderMap> {
         debug_assert_eq!(E::OPERATION.method, endpoint::Method::Get);
-        let call: Call<'_, Nothing> = Call::new(self, &self.http, Method::HEAD, &operation);
+        let call: Call<'_, Nothing> = Call::new(self, Pool::Calls, Method::HEAD, &operation);
         Ok(std::mem::take(call.response().await?.headers_mut()))
     }
 }
 
 impl<'a, R> Call<'a, R> {
-    fn new<E: Endpoint>(client: &'a Client, http: &reqwest::Client, method: Method, operation: &E) -> Self {
+    fn new<E: Endpoint>(client: &'a Client, pool: Pool, method: Method, operation: &E) -> Self {
         let is_safe = method.is_safe();
-        let request = client.prepare(http, method, &operation.target());
-        Self { client, request, is_safe, serves_content: E::OPERATION.serves_content, response: PhantomData }
+        let request = client.prepare(method, &operation.target());
+        Self {
+            client,
+            request,
+            pool,
+            is_safe,
+            serves_content: E::OPERATION.serves_content,
+            response: PhantomData,
+        }
     }
 
     fn map(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
@@ -98,7 +107,7 @@ impl<'a, R> Call<'a, R> {
     /// # Errors
     /// [`Failure::Problem`] with what the node said, or [`Failure::Unreachable`] if it said nothing.
     pub async fn response(self) -> Result<Response> {
-        self.client.start(self.request, self.serves_content).await
+        self.client.start(self.request, self.pool, self.serves_content).await
     }
 
     /// The headers and the whole body, of at most `limit` bytes.
@@ -109,7 +118,7 @@ impl<'a, R> Call<'a, R> {
         if self.is_safe {
             return self.client.read_whole(self.request, self.serves_content, limit).await;
         }
-        let mut response = self.client.send(self.request).await?;
+        let mut response = self.client.send(self.request, self.pool).await?;
         let headers = std::mem::take(response.headers_mut());
         let body = self.client.body(response, limit).await.map_err(after_success)?;
         Ok((headers, body))

@@ -12,7 +12,9 @@ use kepler_protocol::api::{Problem, fitness_header};
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 
-use super::{Client, is_local_answer, read_json};
+use super::connections::Pool;
+use super::{Client, is_local_answer, read_json, tls};
+use crate::failure::Failure;
 
 /// How long the other nodes have to say that they are better.
 const SEARCH_WITHIN: Duration = Duration::from_secs(2);
@@ -29,7 +31,7 @@ pub(super) enum Condition {
     Fit,
     /// It says that it is much slower than the others.
     Slow,
-    /// The answer is no verdict: the node is stopping, or a proxy has answered.
+    /// The answer is no verdict: the node is stopping, a proxy has answered, or the login is outdated.
     Unknown,
     /// It lacks its disk or a majority.
     Unfit,
@@ -64,11 +66,16 @@ impl Client {
         Box::pin(async move {
             let target = CheckReadiness { writes: Some("true".to_owned()) }.target();
             let Some(url) = self.nodes.url_of(node, &target) else { return Condition::Silent };
-            let response = match self.http.get(url).timeout(within).send().await {
+            let response = match self.connections.of(Pool::Calls).get(url).timeout(within).send().await {
                 Ok(response) => response,
                 // A node that is stopping refuses connections, but still finishes its requests.
-                Err(error) if is_refused(&error) => return Condition::Unknown,
-                Err(_) => return Condition::Silent,
+                Err(error) if tls::is_connection_refused(&error) => return Condition::Unknown,
+                Err(error) => {
+                    return match self.connection_failure(&error).await {
+                        Failure::OutdatedLogin { .. } => Condition::Unknown,
+                        _ => Condition::Silent,
+                    };
+                }
             };
             if response.status().is_success() {
                 return Condition::of(response.headers());
@@ -121,13 +128,4 @@ impl Client {
         }
         slow
     }
-}
-
-fn is_refused(error: &reqwest::Error) -> bool {
-    let mut causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
-    causes.any(|cause| {
-        cause
-            .downcast_ref::<std::io::Error>()
-            .is_some_and(|io| io.kind() == std::io::ErrorKind::ConnectionRefused)
-    })
 }

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -148,12 +147,7 @@ impl Nodes {
 
     /// Whether the current node's address works only on this machine.
     pub fn is_local(&self) -> bool {
-        let url = Url::parse(&self.address()).ok();
-        let host = url.as_ref().and_then(Url::host_str).unwrap_or_default();
-        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            Ok(ip) => ip.is_loopback(),
-            Err(_) => host == "localhost" || host.ends_with(".localhost"),
-        }
+        crate::address::is_loopback(&self.address())
     }
 
     /// Makes the node after `failed` current, unless another request has already moved on.
@@ -212,14 +206,9 @@ impl Nodes {
     /// The URL of a path and query on the node `to`.
     pub(super) fn url_of(&self, to: usize, target: &str) -> Option<Url> {
         let address = self.address_of(to);
-        let mut url = Url::parse(&format!("{address}{target}")).ok()?;
+        let url = Url::parse(&format!("{address}{target}")).ok()?;
         let is_own_node = self.starts_at_own_node && address == self.address_of(0);
-        if self.is_pinned && !is_own_node {
-            let port = url.port_or_known_default();
-            url.set_scheme("https").ok()?;
-            url.set_port(port).ok()?;
-        }
-        Some(url)
+        Some(if self.is_pinned && !is_own_node { with_tls(url) } else { url })
     }
 
     /// Replaces [`ANY_NODE`] in a request with the address of the node `to`.
@@ -230,6 +219,13 @@ impl Nodes {
             *request.url_mut() = url;
         }
     }
+}
+
+/// The same URL with TLS on the same port.
+pub(super) fn with_tls(mut url: Url) -> Url {
+    let port = url.port_or_known_default();
+    url.set_scheme("https").and_then(|()| url.set_port(port)).expect("the URL is an http or https one");
+    url
 }
 
 impl fmt::Display for Nodes {

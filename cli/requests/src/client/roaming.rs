@@ -3,16 +3,16 @@
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
-use kepler_local::platform::files;
-use kepler_protocol::api::LoginInfo;
-use kepler_protocol::api::endpoint::{Endpoint as _, GetLogin};
+use kepler_protocol::api::endpoint::{Endpoint as _, GetLogin, GetMe};
+use kepler_protocol::api::{LoginCertificate, LoginInfo};
 use parking_lot::Mutex;
 use reqwest::{Method, Url};
 
+use super::connections::{Connections, Pool};
 use super::local_name::resolve_local_name;
-use super::nodes::Nodes;
+use super::nodes::{Nodes, with_tls};
 use super::{Client, read_json};
-use crate::login::{Login, PinnedCluster};
+use crate::login::{self, Login, PinnedCluster};
 use crate::notice::Notice;
 
 /// How long a node has to report the members' addresses. A response waits meanwhile.
@@ -87,11 +87,42 @@ impl Client {
         }
     }
 
+    /// The id of the pinned cluster, once a node has reported it.
+    pub(super) fn pinned_cluster_id(&self) -> Option<String> {
+        match &self.roaming {
+            Some(roaming) => roaming.cluster.lock().id.clone(),
+            None => self.login.cluster.as_ref()?.id.clone(),
+        }
+    }
+
+    /// Saves the certificate of `address` into a login that has none, if the key is accepted under it.
+    pub(super) async fn pin_saved_login(
+        &self,
+        address: &str,
+        certificate: LoginCertificate,
+        connections: &Connections,
+    ) {
+        let Some(login) = self.saved_login.as_deref().filter(|_| !self.nodes.any_https()) else { return };
+        let (Some(token), Ok(url)) = (&login.token, Url::parse(&format!("{address}{}", GetMe.target())))
+        else {
+            return;
+        };
+        let request = Self::identified(connections.of(Pool::Calls).get(with_tls(url))).bearer_auth(token);
+        if !request.timeout(REPORT_WITHIN).send().await.is_ok_and(|response| response.status().is_success()) {
+            return;
+        }
+        let pin = |saved: Login| {
+            saved.is_same(login).then(|| Login { cluster: Some(PinnedCluster::new(certificate)), ..saved })
+        };
+        if let Err(error) = login::path().and_then(|path| Login::update(&path, pin)) {
+            (self.listener)(&Notice::UnsavedAddresses { problem: format!("{error:#}") });
+        }
+    }
+
     async fn login_info(&self, node: usize) -> Option<LoginInfo> {
-        let request = self.prepare(&self.http, Method::GET, &GetLogin::default().target());
-        let mut request = request.timeout(REPORT_WITHIN).build().ok()?;
-        self.nodes.direct(&mut request, node);
-        let response = self.http.execute(request).await.ok()?.error_for_status().ok()?;
+        let request =
+            self.prepare(Method::GET, &GetLogin::default().target()).timeout(REPORT_WITHIN).build().ok()?;
+        let response = self.execute(node, request, Pool::Calls).await.ok()?.error_for_status().ok()?;
         read_json(&self.body(response, MAX_REPORT).await.ok()?).ok()
     }
 }
@@ -99,16 +130,11 @@ impl Client {
 /// Writes changed hints into the login's file, unless the user has logged out or in again since it was read.
 fn save(cluster: &PinnedCluster, login: &Login) -> Result<()> {
     let Some(path) = &cluster.file else { return Ok(()) };
-    let Some(mut saved) = Login::load(path)? else { return Ok(()) };
-    let Some(before) = saved.cluster.replace(cluster.clone()) else { return Ok(()) };
-    if before == *cluster || !before.is_of_same_login(cluster) || saved.url != login.url {
-        return Ok(());
-    }
-    // After `sudo -E`, the user could not read the file that root has written.
-    if files::is_foreign(&path.metadata()?) {
-        return Ok(());
-    }
-    saved.save(&path.canonicalize()?)
+    Login::update(path, |saved| {
+        let before = saved.cluster.as_ref()?;
+        let is_news = before != cluster && before.is_of_same_login(cluster) && saved.url == login.url;
+        is_news.then(|| Login { cluster: Some(cluster.clone()), ..saved })
+    })
 }
 
 fn unix_secs() -> u64 {

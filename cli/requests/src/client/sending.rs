@@ -12,10 +12,11 @@ use kepler_protocol::api::endpoint::{
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 
+use super::connections::Pool;
 use super::fitness::Condition;
 use super::nodes::ANY_NODE;
 use super::watchdog::{AnsweredBy, PATIENCE};
-use super::{Client, Failover, read_json, tls};
+use super::{Client, Failover, knows_cluster_id, read_json, tls};
 use crate::failure::{Effect, Failure};
 
 /// The longest problem document that is read, in bytes.
@@ -41,17 +42,23 @@ impl Client {
     }
 
     /// A request with the client's version and credentials. It is not directed to a node yet.
-    pub(super) fn prepare(&self, http: &reqwest::Client, method: Method, target: &str) -> RequestBuilder {
+    pub(super) fn prepare(&self, method: Method, target: &str) -> RequestBuilder {
+        let request =
+            Self::identified(self.connections.of(Pool::Calls).request(method, format!("{ANY_NODE}{target}")));
+        match &self.login.token {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        }
+    }
+
+    /// Adds the client's version.
+    pub(super) fn identified(request: RequestBuilder) -> RequestBuilder {
         let program = if IS_MOUNT.load(Ordering::Relaxed) {
             concat!("kepler-mount/", env!("CARGO_PKG_VERSION"))
         } else {
             concat!("kepler/", env!("CARGO_PKG_VERSION"))
         };
-        let request = http.request(method, format!("{ANY_NODE}{target}")).header("Kepler-Client", program);
-        match &self.login.token {
-            Some(token) => request.bearer_auth(token),
-            None => request,
-        }
+        request.header("Kepler-Client", program)
     }
 
     /// Sends a request, and returns its response if that is a success.
@@ -61,23 +68,22 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure::Problem`] with what the node said, [`Failure::Unreachable`] if it said nothing.
-    pub(super) fn send(&self, request: RequestBuilder) -> BoxFuture<'_, Result<Response>> {
-        Box::pin(self.send_unboxed(request))
+    pub(super) fn send(&self, request: RequestBuilder, pool: Pool) -> BoxFuture<'_, Result<Response>> {
+        Box::pin(self.send_unboxed(request, pool))
     }
 
-    async fn send_unboxed(&self, request: RequestBuilder) -> Result<Response> {
-        let (http, request) = request.build_split();
-        let request = request.map_err(|error| self.unreachable(&error))?;
+    async fn send_unboxed(&self, request: RequestBuilder, pool: Pool) -> Result<Response> {
+        let request = request.build().map_err(|error| self.unreachable(&error))?;
         let mut failover = self.failover();
         let mut no_quorum = None;
         let mut may_repeat_success = only_reads(&request);
         loop {
             let Some(copy) = request.try_clone() else {
-                let response = self.attempt(&http, request).await?;
+                let response = self.attempt(request, pool).await?;
                 self.leave_if_sick(&response).await;
                 return Ok(response);
             };
-            let failure = match self.attempt(&http, copy).await {
+            let failure = match self.attempt(copy, pool).await {
                 Ok(response) => {
                     if self.leave_if_sick(&response).await && std::mem::take(&mut may_repeat_success) {
                         continue;
@@ -117,16 +123,15 @@ impl Client {
     }
 
     /// Sends a request to the current node. If that node is down, later requests go to the next one.
-    async fn attempt(&self, http: &reqwest::Client, mut request: Request) -> Result<Response, Failure> {
+    async fn attempt(&self, request: Request, pool: Pool) -> Result<Response, Failure> {
         if self.nodes.have_all_failed() {
             Box::pin(self.find_by_local_name()).await;
         }
         let node = self.nodes.current();
-        self.nodes.direct(&mut request, node);
         let changes = !only_reads(&request);
         let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
         let patience = if changes { PATIENCE } else { Duration::ZERO };
-        let answer = self.while_ready(node, patience, http.execute(request));
+        let answer = self.while_ready(node, patience, self.execute(node, request, pool));
         let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
         let noting_doubt = |failure| if changes { with_doubt(failure) } else { failure };
         let answer = answer.map_err(noting_doubt)?;
@@ -142,7 +147,7 @@ impl Client {
                 return Ok(response);
             }
             Ok(response) => noting_doubt(self.problem(response).await),
-            Err(error) => noting_doubt(self.unreachable(&error)),
+            Err(failure) => noting_doubt(failure),
         };
         if failure.can_repeat(true) {
             self.nodes.pass_over(node);
@@ -155,7 +160,7 @@ impl Client {
     }
 
     /// The failure that an error response stands for.
-    async fn problem(&self, response: Response) -> Failure {
+    pub(super) async fn problem(&self, response: Response) -> Failure {
         let status = response.status();
         let may_be_proxy = may_be_proxy_outage(&response);
         let text = self.body(response, MAX_PROBLEM).await.unwrap_or_default();
@@ -199,6 +204,22 @@ impl Client {
         Failure::Problem(Box::new(problem))
     }
 
+    /// As [`Client::unreachable`], but tells the cluster with a new certificate from another server.
+    ///
+    /// After a lock-out, only the stolen machine still has the pinned certificate. A failover would lead there.
+    pub(super) async fn connection_failure(&self, error: &reqwest::Error) -> Failure {
+        let failure = self.unreachable(error);
+        if error.is_connect()
+            && tls::refusal(error).is_some()
+            && let Some(id) = self.pinned_cluster_id()
+            && let Some(url) = error.url().map(|url| format!("http://{}", url.authority()))
+            && Box::pin(knows_cluster_id(&url, &id)).await == Some(true)
+        {
+            return Failure::OutdatedLogin { url };
+        }
+        failure
+    }
+
     /// The failure when no response arrived, or it broke off.
     pub(super) fn unreachable(&self, error: &reqwest::Error) -> Failure {
         let mut reason = error.to_string();
@@ -223,7 +244,7 @@ impl Client {
         if let Some(stranger) = &*self.stranger.lock() {
             reason = format!(
                 "{stranger} did not show your cluster's certificate, and got no key (if you are at home and the cluster \
-                 was set up anew or its keys were reset, run `kepler login` again)"
+                 was set up anew or its keys were reset, run `kepler logout` and log in again)"
             );
         }
         let effect = if error.is_connect() { Effect::NotApplied } else { Effect::Unknown };

@@ -103,6 +103,13 @@ pub fn refusal(error: &reqwest::Error) -> Option<(String, &'static str)> {
     Some((error.to_string(), advice))
 }
 
+pub fn is_connection_refused(error: &reqwest::Error) -> bool {
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    causes.any(|cause| {
+        cause.downcast_ref::<io::Error>().is_some_and(|io| io.kind() == io::ErrorKind::ConnectionRefused)
+    })
+}
+
 /// The certificate at an https address in DER, whether or not it is valid; `None` if nothing speaks https there.
 pub async fn peer_certificate(url: &str, timeout: Duration) -> Option<Vec<u8>> {
     // An expired certificate has to be read too. The request carries no token, and the response is not used.

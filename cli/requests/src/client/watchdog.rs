@@ -10,6 +10,7 @@ use kepler_protocol::api::NodeStatus;
 use kepler_protocol::api::endpoint::{Endpoint as _, GetStatus};
 use reqwest::Method;
 
+use super::connections::Pool;
 use super::fitness::Condition;
 use super::{Client, SILENCE};
 use crate::failure::Failure;
@@ -78,10 +79,9 @@ impl Client {
     fn is_transferring(&self, node: usize) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let transfers = async || {
-                let mut request =
-                    self.prepare(&self.http, Method::GET, &GetStatus.target()).timeout(PROBE).build().ok()?;
-                self.nodes.direct(&mut request, node);
-                let status: NodeStatus = self.http.execute(request).await.ok()?.json().await.ok()?;
+                let request = self.prepare(Method::GET, &GetStatus.target()).timeout(PROBE).build().ok()?;
+                let status: NodeStatus =
+                    self.execute(node, request, Pool::Calls).await.ok()?.json().await.ok()?;
                 Some(status.transfers)
             };
             match transfers().await {

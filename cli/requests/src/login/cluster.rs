@@ -18,6 +18,9 @@ const SUBSTITUTE_SECS: u64 = 86_400;
 pub struct PinnedCluster {
     /// What a node has to prove before it gets a request.
     pub certificate: LoginCertificate,
+    /// The cluster's id, by which a node shows that it has a new certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// The members' URLs as a browser would use them.
     #[serde(default)]
     pub addresses: Vec<String>,
@@ -57,6 +60,7 @@ impl PinnedCluster {
     pub const fn new(certificate: LoginCertificate) -> Self {
         Self {
             certificate,
+            id: None,
             addresses: Vec::new(),
             local_name: None,
             substitute: None,
@@ -87,6 +91,9 @@ impl PinnedCluster {
             {
                 self.addresses.push(url);
             }
+        }
+        if let Some(id) = info.cluster_id {
+            self.id = Some(id.to_string());
         }
         // Another member may answer for the name, even if this one uses no multicast.
         if info.local_name.is_some() {

@@ -18,7 +18,8 @@ pub struct OtherServerError(String);
 
 /// Rewords the error of a round if a server has refused `client`'s login. Its exit code stays.
 pub async fn explain(mut error: Error, client: &Client, home: &Home) -> Error {
-    let is_unreachable = matches!(error.failure(), Some(Failure::Unreachable { .. }));
+    let is_unreachable =
+        matches!(error.failure(), Some(Failure::Unreachable { .. } | Failure::OutdatedLogin { .. }));
     // With TLS, a server that got the key has shown who it is.
     let is_plain = client.login().cluster.is_none() && client.nodes.scheme() == "http";
     let url = match client.stranger() {
