@@ -107,6 +107,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("HTTP_PORT", &["x", "-1", "65536", "+1", "1.0", "1 1"]),
         ("PUBLIC_URL", &["files.example", "https://files.example/path", "ftp://files.example"]),
         ("TRUSTED_PROXIES", &["proxy.example", "10.0.0.0/33"]),
+        ("PLAIN_HTTP_NETWORKS", &["campus.example", "198.51.100.*"]),
         ("S3_PORT", &["x", "65536", "3000"]),
         ("GOSSIP_PORT", &["x", "65536"]),
         ("TRANSFER_PORT", &["x", "65536", "3000"]),

@@ -225,7 +225,7 @@ async fn only_a_device_with_the_password_connects_and_not_the_account_of_another
     }
 
     let departure = home.begin_connection(&ben, PASSWORD).await.json();
-    assert!(departure["authorization_url"].as_str().unwrap().ends_with("&prompt=login"));
+    assert!(departure["authorization_url"].as_str().unwrap().contains("&prompt=login&"));
     let returned = home.provider.authorize(&departure, "account-2");
     assert_eq!(home.finish_connection(&home.anna, &returned).await.problem(), p(403, "bad-ticket"));
     assert_refused(&home.connect(&ben, SUBJECT).await, 409, "another person has connected");
