@@ -27,8 +27,8 @@ pub enum Failure {
     Insecure { url: String, reason: String, advice: &'static str },
     /// The cluster has another certificate than the login has pinned. No other node is asked.
     #[error(
-        "your cluster at {url} has a new certificate because its keys were reset, so nothing was sent: at home, run \
-         `kepler logout` and then `kepler login` again"
+        "your cluster at {url} has a new certificate because its keys were reset, so nothing was sent: in a network that \
+         you trust, run `kepler logout` and then `kepler login` again"
     )]
     OutdatedLogin { url: String },
     /// Names may be missing in a listing, where all are needed.

@@ -62,6 +62,8 @@ ok 'a saved certificate goes first, and a sync without one follows a new certifi
 outside() { curl --silent --interface $outsider --output answer --write-out '%{http_code}' "http://192.168.1.5:3001$1" "${@:2}"; }
 [ "$(outside /dav/ --request PROPFIND) $(outside /v1/files/docs/tax) $(outside /v1/me --oauth2-bearer "$api_token")" = '400 400 400' ]
 grep -F 'kepler https enable' answer
+outside /docs/tax --aws-sigv4 aws:amz:us-east-1:s3 --user id:secret
+grep '<Message>.*kepler https enable' answer
 kepler key create --public --read docs/later
 [ "$(outside /) $(outside /healthz) $(outside /v1/files/docs/later)" = '403 200 200' ]
 configure 1 PLAIN_HTTP_NETWORKS=203.0.113.0/24
@@ -79,3 +81,13 @@ umount drive
 [ -s capture ] || fail 'the mount has not used the tap'
 ! is_readable || fail 'the mount has sent its key or a file in the clear'
 ok 'a mount encrypts'
+
+crash 1
+rm -r kepler-data/n1
+configure 1 SEEDS=127.0.0.1:4002
+START_PROBE=healthz start 1
+: >capture
+refuses 'not ready' kepler --url $tapped put docs/tax docs/tax
+! is_readable || fail 'a node that is not ready has got a key or a file in the clear'
+kepler --url $tapped --json status | jq --exit-status '.ready == false'
+ok 'a node without a cluster gets only questions about itself'

@@ -23,7 +23,7 @@ use super::{Client, read_json};
 use crate::address;
 use crate::failure::{Effect, Failure};
 
-/// How long an address stays plain before it is asked again. Its node may have joined a cluster since.
+/// How long an address stays plain before it is asked again. Its cluster may have got a majority since.
 const PLAIN_FOR: Duration = Duration::from_secs(60);
 
 /// How long a node has to send its certificate. The first request of a cluster creates it, which needs a majority.
@@ -118,7 +118,18 @@ impl Client {
         pool: Pool,
     ) -> Result<reqwest::Result<Response>, Failure> {
         let channel = Arc::clone(self.channels.0.lock().entry(address.to_owned()).or_default());
-        let Some(connections) = self.open(address, &channel).await? else {
+        let opened = match self.open(address, &channel).await {
+            // A node without a cluster has no certificate, and must still be able to say what it lacks.
+            Err(Failure::Problem(problem))
+                if problem.kind == "not-ready"
+                    && is_about_node(request.url())
+                    && !matches!(channel.lock().await.state, ChannelState::Changed) =>
+            {
+                None
+            }
+            opened => opened?,
+        };
+        let Some(connections) = opened else {
             return Ok(self.connections.of(pool).execute(request).await);
         };
         *request.url_mut() = with_tls(request.url().clone());
@@ -182,9 +193,11 @@ impl Client {
                 Failure::Problem(problem) if matches!(problem.status, 401 | 404) => {
                     Ok(Err("the server offers no certificate".to_owned()))
                 }
-                // A node without a cluster has no certificate, and must still be able to say what it lacks.
                 Failure::Problem(problem)
-                    if !matches!(problem.kind.as_str(), "bad-parameter" | "stopping" | "overloaded") =>
+                    if !matches!(
+                        problem.kind.as_str(),
+                        "bad-parameter" | "not-ready" | "stopping" | "overloaded"
+                    ) =>
                 {
                     Ok(Err(problem.detail))
                 }
@@ -212,6 +225,12 @@ impl Client {
     fn unsent(&self, reason: &str) -> Failure {
         unapplied(self.silent(reason))
     }
+}
+
+/// Whether a request is one that an operator needs for a node that is not ready.
+fn is_about_node(url: &Url) -> bool {
+    let Some((_, path)) = url.path().split_once("/v1/") else { return true };
+    matches!(path.split('/').next(), Some("status" | "health" | "cluster" | "disks"))
 }
 
 fn is_other_certificate(error: &reqwest::Error) -> bool {
