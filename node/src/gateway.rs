@@ -132,6 +132,9 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         Err(failure) => Err(failure),
     };
     let mut response = match checked {
+        Err(failure) if failure.status() == StatusCode::BAD_REQUEST && s3::is_signed(&head) => {
+            s3::invalid_request(failure.detail()).await
+        }
         Err(failure) => failure.into_response(),
         Ok(None) => {
             head.extensions.insert(Span::current());

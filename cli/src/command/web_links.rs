@@ -105,7 +105,7 @@ impl Base {
                 "this link works only on this machine: to open the node to your home, {advice}, or set PUBLIC_URL to an \
                  address that the recipient can reach"
             ));
-        } else if address::is_private(&self.url) {
+        } else if self.url.starts_with("http:") || address::is_private(&self.url) {
             output.note(
                 "this link works only at home; after `kepler https enable NAME`, new links work everywhere",
             );

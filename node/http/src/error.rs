@@ -228,6 +228,10 @@ impl Failure {
         self
     }
 
+    pub fn detail(&self) -> &str {
+        &self.problem.detail
+    }
+
     pub fn status(&self) -> StatusCode {
         self.status
     }

@@ -98,6 +98,12 @@ pub async fn busy() -> Response {
     answer::finish(refusal.into(), &RequestId::new()).await
 }
 
+/// The answer to a request that the gateway has refused as bad. S3 clients show only an error in their own form.
+pub async fn invalid_request(detail: &str) -> Response {
+    let refusal = Refusal::from(s3_error!(InvalidRequest, "{detail}"));
+    answer::finish(refusal.into(), &RequestId::new()).await
+}
+
 pub struct Door {
     doorkeeper: Arc<Doorkeeper>,
     verifier: Verifier,

@@ -347,20 +347,20 @@ impl WebAddress {
     }
 
     fn advice(&self, init: &str) -> Option<String> {
-        let port = self.port;
+        let Self { url, port, .. } = self;
         Some(match self.exposure {
             Exposure::HttpsOnly => return None,
             Exposure::Machine => format!(
                 "The web UI is not encrypted, so it listens on this machine only.\n\
                  From another computer, use `ssh -L {port}:127.0.0.1:{port}`.\n\
-                 In a network that you trust, run `{init} --set HTTP_BIND_ADDR=0.0.0.0`."
+                 To open it to your home network, run `{init} --set HTTP_BIND_ADDR=0.0.0.0`."
             ),
             Exposure::LocalNetwork => {
                 format!("The web UI is open to your local network. Forward port {port} only for https.")
             }
             Exposure::Internet => format!(
-                "Port {port} is open to the internet, where only `kepler` can sign in until https is set up.\n\
-                 For browsers and other apps, run `kepler https enable NAME`."
+                "Port {port} is open to the internet, where only `kepler login {url}` can sign in until https is set up.\n\
+                 For browsers and other apps, run `kepler https enable NAME`, or list their network in PLAIN_HTTP_NETWORKS."
             ),
         })
     }

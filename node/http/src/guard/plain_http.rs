@@ -79,7 +79,9 @@ pub(super) fn check(
         return Ok(false);
     }
     let is_web_ui = !config.only_s3 && matches!(resource, Some(Resource::Page | Resource::Asset));
-    let asks_for_certificate = resource.is_some_and(Resource::is::<IssueLoginCertificate>);
+    // TLS does not pass an HTTP proxy, so the client would send its key in the clear next.
+    let asks_for_certificate =
+        route.forwarded_as_https.is_none() && resource.is_some_and(Resource::is::<IssueLoginCertificate>);
     if asks_for_certificate || !is_web_ui && is_anonymous_read(head) {
         return Ok(true);
     }
@@ -175,6 +177,8 @@ mod tests {
         assert_eq!([outsider("GET /", false), outsider("GET /share", false)], [Err(403); 2]);
         assert_eq!([outsider("GET /healthz", false), outsider("GET /readyz", false)], [Ok(false); 2]);
         assert_eq!(outsider("POST /v1/login-certificate", false), Ok(true));
+        let proxied = Route { forwarded_as_https: Some(false), ..from(OUTSIDER) };
+        assert_eq!(verdict("POST /v1/login-certificate", false, proxied, &Config::default()), Err(400));
     }
 
     #[test]
