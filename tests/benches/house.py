@@ -91,7 +91,7 @@ class House:
         if self.conditions.has_rare_gossip:
             common["SWIM_PERIOD_MS"] = "4000"
         for node in NODES:
-            own = {"NODE_ID": f"bench-{node}", "BIND_ADDR": self.address(node)}
+            own = {"NODE_ID": f"bench-{node}", "BIND_ADDR": self.address(node), "PLAIN_HTTP_NETWORKS": "198.18.0.0/15"}
             seeds = {"SEEDS": f"{self.address(1)}:{GOSSIP_PORT}"} if node > 1 else {}
             self.nodes.spawn(node, ["netns", "exec", self.host(node), self.program], common | own | seeds)
             self.cleanup.callback(self.nodes.kill_last)

@@ -140,7 +140,7 @@ export class Cluster {
 	async add(id = `node-${String.fromCharCode(97 + this.nodes.length)}`) {
 		const host = this.network?.add() ?? null;
 		const ports = host === null ? { http: await freePort(), gossip: await freePort(), transfer: await freePort() } : { http: 3000, gossip: 4000, transfer: 5000 };
-		const place = host === null ? {} : { BIND_ADDR: this.network.address(host) };
+		const place = host === null ? {} : { BIND_ADDR: this.network.address(host), PLAIN_HTTP_NETWORKS: '198.18.0.0/15' };
 		const seeds = this.nodes.filter((n) => n.child).map((n) => `${n.env.BIND_ADDR ?? '127.0.0.1'}:${n.gossip}`);
 		const env = { ...this.env, ...place, ...(seeds.length ? { SEEDS: seeds.join(',') } : {}) };
 		const node = new Node(id, ports, this.folder, env, host === null ? null : this.network.namespace(host));

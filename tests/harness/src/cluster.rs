@@ -18,7 +18,7 @@ use kepler_protocol::api;
 use reqwest::{Response, StatusCode};
 use tempfile::TempDir;
 
-use crate::network::Network;
+use crate::network::{Network, PLAIN_HTTP};
 use crate::waits::{PATIENCE, eventually};
 
 pub use kepler_sim::full_or;
@@ -455,6 +455,7 @@ impl Cluster {
             host = network.address(number).into();
             launcher = ["ip", "netns", "exec", &network.namespace(number)].map(str::to_owned).into();
             environment.insert("BIND_ADDR".into(), host.to_string());
+            environment.insert(PLAIN_HTTP.0.into(), PLAIN_HTTP.1.into());
         }
         if let Some(first) = self.nodes.first() {
             environment.insert("SEEDS".into(), format!("{}:{}", first.host, first.ports[1]));

@@ -23,7 +23,7 @@ use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
 use crate::cluster::{API_TOKEN, CLUSTER_KEY, Cluster};
-use crate::network::{Claim, run};
+use crate::network::{Claim, PLAIN_HTTP, run};
 use crate::not_here;
 
 /// The address of every machine behind a NAT.
@@ -118,7 +118,8 @@ impl Homes {
     /// A cluster with one node in each home, on the default ports and not started yet. The first node announces its
     /// host name and is the seed of the others.
     pub async fn cluster(&self, environment: &[(&str, &str)]) -> Result<Cluster> {
-        let common = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN), ("BIND_ADDR", "0.0.0.0")];
+        let common =
+            [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN), ("BIND_ADDR", "0.0.0.0"), PLAIN_HTTP];
         let mut cluster = Cluster::start_with(0, &[&common, environment].concat()).await?;
         for home in 0..self.homes.len() {
             let node = cluster.prepare()?;

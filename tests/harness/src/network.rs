@@ -23,6 +23,9 @@ use crate::not_here;
 /// The names of all namespaces begin with this, and go on with the process id.
 const PREFIX: &str = "kepler-";
 
+/// The setting that lets tests use plain HTTP. To a node, the addresses of these networks are public.
+pub(crate) const PLAIN_HTTP: (&str, &str) = ("PLAIN_HTTP_NETWORKS", "198.18.0.0/15");
+
 /// What a cut stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Traffic {
