@@ -51,7 +51,7 @@ declare -a pid user service variables
 create() {
   service[$1]=$2
   user[$1]=${3:-$(setting "$2" user)}
-  variables[$1]=$(setting "$2" environment && printf '%s\n' "${@:4}")
+  variables[$1]=$(setting "$2" environment && printf '%s\n' PLAIN_HTTP_NETWORKS=192.0.2.0/24 "${@:4}")
   unshare --net --mount sleep infinity &
   pid[$1]=$!
   eventually grep -qx sleep "/proc/$!/comm"

@@ -266,7 +266,8 @@ add_disks() {
   mkdir -p /etc/systemd/system/kepler-node.service.d
   printf '[Service]\nProtectHome=no\n' >/etc/systemd/system/kepler-node.service.d/override.conf
   systemctl daemon-reload
-  kepler init --set "CHUNK_DIRS=$chunks" --set 'BACKUP_DIRS=/mnt/usb disk/kepler,/mnt/spare/kepler,/home/disk' --set HTTP_PORT=443
+  kepler init --set "CHUNK_DIRS=$chunks" --set 'BACKUP_DIRS=/mnt/usb disk/kepler,/mnt/spare/kepler,/home/disk' --set HTTP_PORT=443 \
+    --set PLAIN_HTTP_NETWORKS=192.0.2.0/24
   await_chunk_disk ok
   nsenter --mount --target "$(node_pid)" setpriv --reuid kepler touch /mnt/spare/kepler/file /home/disk/file
   until prints . find "$chunks/chunks" -type f; do store "spread-$RANDOM$RANDOM"; done
