@@ -92,7 +92,12 @@ impl SigningKeys {
         let name = names.into_iter().filter_map(Value::as_str).find(|name| !name.trim().is_empty());
         Ok(ProviderAccount {
             name: name.map(|name| one_line(name, MAX_NAME_BYTES)),
-            authenticated_at: claims.auth_time.as_f64().map(|seconds| seconds as u64),
+            // Glewlwyd sends 0 if it does not know.
+            authenticated_at: claims
+                .auth_time
+                .as_f64()
+                .map(|seconds| seconds as u64)
+                .filter(|&seconds| seconds > 0),
             subject: claims.sub,
         })
     }
