@@ -75,6 +75,9 @@ impl Client {
             match self.ask_for_encryption(&self.nodes.address_of(node)).await {
                 Ok(Ok((certificate, _))) => return Ok(EncryptionOffer::Certificate(certificate)),
                 Ok(Err(obstacle)) => return Ok(EncryptionOffer::Obstacle(obstacle)),
+                Err(Failure::Problem(problem)) if problem.kind == "not-ready" => {
+                    return Ok(EncryptionOffer::Obstacle(problem.detail));
+                }
                 Err(failure) if failure.can_repeat(true) && failover.next(&failure).await => {
                     self.nodes.pass_over(node)
                 }
@@ -230,7 +233,10 @@ impl Client {
 /// Whether a request is one that an operator needs for a node that is not ready.
 fn is_about_node(url: &Url) -> bool {
     let Some((_, path)) = url.path().split_once("/v1/") else { return true };
-    matches!(path.split('/').next(), Some("status" | "health" | "cluster" | "disks"))
+    matches!(
+        path.split('/').next(),
+        Some("status" | "summary" | "health" | "cluster" | "disks" | "key-reset")
+    )
 }
 
 fn is_other_certificate(error: &reqwest::Error) -> bool {
