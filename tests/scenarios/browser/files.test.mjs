@@ -42,9 +42,9 @@ test('a file is renamed, copied, deleted, and comes back', async () => {
 	const bytes = randomBytes(5 << 20);
 	await node.put('verbs/a.bin', bytes, 'application/x-thing');
 	const page = await open(browser, `${node.url}/files/verbs`, { allow: [ALLOW.changed, ALLOW.full] });
+	await page.route('**/v1/move*', (route) => route.fulfill({ status: 507 }), { times: 1 });
 	await act(page, 'verbs/a.bin', 'Rename…');
 	await page.getByLabel('Name', { exact: true }).fill('b.bin');
-	await page.route('**/v1/move*', (route) => route.fulfill({ status: 507 }), { times: 1 });
 	await page.keyboard.press('Enter');
 	await page.getByRole('dialog').getByRole('alert').waitFor();
 	assert.equal(await page.getByLabel('Name', { exact: true }).inputValue(), 'b.bin', 'a failure keeps the typed name');
