@@ -89,5 +89,5 @@ START_PROBE=healthz start 1
 : >capture
 refuses 'not ready' kepler --url $tapped put docs/tax docs/tax
 ! is_readable || fail 'a node that is not ready has got a key or a file in the clear'
-kepler --url $tapped --json status | jq --exit-status '.ready == false'
+kepler --url $tapped --json status | jq --exit-status '.status.ready == false'
 ok 'a node without a cluster gets only questions about itself'

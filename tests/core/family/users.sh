@@ -88,6 +88,7 @@ kepler backup restore "n1:$work/usb/second" --password-file password
 # Logins of the new cluster and of the lost one both find their certificates.
 XDG_CONFIG_HOME=$work/owner KEPLER_URL='' kepler ls >/dev/null
 [ "$(zoe ls | xargs)" = 'Family/ zoe/' ]
+zoe logout
 zoe login http://127.0.0.1:3001 --user 'Zoë B' <password
 kepler sync --quiet kepler:many back
 diff --recursive many back

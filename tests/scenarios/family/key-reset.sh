@@ -10,6 +10,7 @@ redeem() { curl --fail-with-body --silent --json "{\"code\": \"${1#*signin=}\"}"
 has_all_secrets() {
   kepler alert test "$alert"
   kepler backup snapshots usb
+  rm -f config/kepler/login.json
   laptop login "$KEPLER_URL" <<<"$api_token"
   jq --exit-status .cluster.certificate config/kepler/login.json
 } >/dev/null

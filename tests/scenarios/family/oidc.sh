@@ -11,7 +11,7 @@ refuses code-required begin_connection anna
 refuses wrong-code begin_connection anna 000000
 on 2 as anna api PUT oidc/connection "$(begin_connection anna "$(code anna)" | visit ANNA)"
 connect ben
-kepler oidc status | grep 'Connected: anna, ben'
+kepler oidc status | grep 'Connected: anna (as ANNA), ben (as '
 ok 'a connection takes the second factor, and another node finishes it'
 
 back_up

@@ -173,7 +173,7 @@ has_no_new_secret kepler-data/n3 ./*.log
 refuses 'keys were reset' laptop put --durability fast password ben/later
 echo text >docs/later
 eventually grep 'no longer accepts this login' sync.log
-refuses later on 3 by "$old_token" kepler cat ben/later
+! grep -raq ben/later kepler-data/n3 || fail 'the stolen node has got a file'
 rm docs/later
 crash 3
 ok 'the stolen node cannot join, has no new secret, and gets no files from old logins'

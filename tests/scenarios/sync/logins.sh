@@ -53,6 +53,7 @@ start 1
 eventually grep 'needs a new login.*kepler login' notified
 ok 'a reset of the keys is announced'
 
+"${laptop[@]}" logout
 log_in ben
 eventually grep 'the earlier one is kept' docs.log
 eventually grep -r --include mount.log 'the earlier one is kept' state
@@ -74,6 +75,7 @@ start 1
 eventually was_notified 3
 [[ $(tail -n 1 notified) == *'needs a new login'* ]] || fail "$(cat notified)"
 XDG_CONFIG_HOME=$work/other kepler key reset --yes
+"${laptop[@]}" logout
 log_in anna
 echo last >docs/appendix
 eventually kepler cat anna/appendix
