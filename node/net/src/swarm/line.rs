@@ -140,8 +140,9 @@ async fn run(
     let Lane { stream, _load } = match opening.await {
         Ok(lane) => lane,
         Err(error) => {
-            asking.close();
+            // The opening can fail before its first question is queued, and that one must get the cause too.
             while let Some((_, asker)) = asking.recv().await {
+                asking.close();
                 let _ = asker.send(Err(error.clone()));
             }
             return;
