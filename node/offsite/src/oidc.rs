@@ -50,7 +50,7 @@ impl std::error::Error for ProviderFailure {}
 /// An issuer that is safe to call.
 pub struct IssuerUrl(Url);
 
-/// Who an ID token is about.
+/// The account that an ID token describes.
 pub struct ProviderAccount {
     /// The provider's id of the account.
     pub subject: String,

@@ -1,4 +1,4 @@
-//! Who may use plain HTTP.
+//! The rule for which clients may use plain HTTP.
 //!
 //! The home network may: its browsers trust no certificate for a private name, and the https name may not resolve there. With
 //! `TLS_CERT_FILE`, nobody may. An outsider may send probes. Until https is on, an outsider may also read what is public, and
