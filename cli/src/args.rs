@@ -265,6 +265,7 @@ In /etc/fstab:
     /// Without --version or --at, a file gets its last version before the delete or overwrite, and a folder
     /// gets its deleted files back. With -r and --at, the folder becomes what it was, so files created since
     /// are deleted. Times, modes, links and empty folders are restored, and no file data is transferred.
+    /// With --by, only what one user or key has deleted, overwritten or renamed comes back, and the work of others stays.
     /// Whatever a restore replaces or deletes goes into history, and a file that is written meanwhile is left
     /// alone. Each file that does not get its exact state is named, and the exit code is then 1. If the node
     /// fails, the restore continues on another.
@@ -273,6 +274,7 @@ In /etc/fstab:
   kepler restore docs/a.txt --version node-a.00f3a1b2c3d4e5f6.12
   kepler restore -r photos                             undelete
   kepler restore -r photos --at '2h ago' --dry-run
+  kepler restore -r photos --at '2h ago' --by ben
   kepler restore -r photos --at before-cleanup --to old-photos")]
     #[command(visible_alias = "undelete")]
     Restore(Restore),

@@ -199,10 +199,11 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
             remove::dry_run(&client, output, &names, recursive, version.as_deref()).await
         }
         Command::Rm { names, recursive, version, durability, force, .. } => {
-            if recursive && !force && is_interactive(output.is_json()) {
-                remove::confirm(&client, output, &names).await?;
-            }
-            names::rm(&client, output, &names, recursive, version.as_deref(), durability).await
+            let cursor = match recursive && !force && is_interactive(output.is_json()) {
+                true => Some(remove::confirm(&client, output, &names).await?),
+                false => None,
+            };
+            names::rm(&client, output, &names, recursive, version.as_deref(), durability, cursor).await
         }
         Command::Stat { name } => names::stat(&client, output, &name).await,
         Command::Mkdir { names, parents, quota } => {

@@ -36,6 +36,12 @@ pub struct Restore {
     /// Restore under this name, which may be the same, and only add what is missing there.
     #[arg(long, value_name = "OTHER", value_parser = prefix::target)]
     pub to: Option<String>,
+    /// With -r and --at: take back only the changes that this user or key has made since then. A key is given by its id or name.
+    #[arg(long, value_name = "KEY|USER", requires_all = ["recursive", "at"], conflicts_with = "to")]
+    pub by: Option<String>,
+    /// With --by: also delete the files that the user or key has added.
+    #[arg(long, requires = "by")]
+    pub remove_added: bool,
     /// List what would change, without changing it.
     #[arg(short = 'n', long)]
     pub dry_run: bool,

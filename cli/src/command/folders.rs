@@ -83,10 +83,11 @@ pub async fn relocate(
 }
 
 /// Deletes a folder with all that is in it, and says how many names it had.
-pub async fn delete(client: &Client, output: &Output, folder: &Name) -> Result<u64> {
+pub async fn delete(client: &Client, output: &Output, folder: &Name, cursor: Option<&str>) -> Result<u64> {
     let files = if output.is_json() { files_in(client, folder).await? } else { BTreeSet::new() };
-    change(client, output, folder, "deleted", files, || client.call(DeleteFolder { name: folder.clone() }))
-        .await
+    let delete =
+        || client.call(DeleteFolder { name: folder.clone(), unchanged_since: cursor.map(str::to_owned) });
+    change(client, output, folder, "deleted", files, delete).await
 }
 
 /// The names of the files below a folder; none if the key may delete them but not list them.
@@ -129,11 +130,11 @@ async fn change<'a>(
         };
         match total {
             // The interrupted attempt may have done everything, or there was never such a folder.
-            Ok(Total { done: 0, failed: 0 }) if broken.is_some() && before == 0 => {
+            Ok(Total { done: 0, failed: 0, kept: 0 }) if broken.is_some() && before == 0 => {
                 has_begun = false;
                 break;
             }
-            Ok(Total { done, failed }) => {
+            Ok(Total { done, failed, kept }) => {
                 bar.finish_and_clear();
                 for name in &deleted {
                     output.print(&json!({ "deleted": name }), |_| String::new())?;
@@ -143,7 +144,7 @@ async fn change<'a>(
                     let line = json!({ "name": folder, "done": done, "failed": failed });
                     output.print(&line, |_| format!("{folder} {verb}: {}", count(done, "name")))?;
                 }
-                return if failed == 0 { Ok(done) } else { Err(Failure::AlreadyReported(1).into()) };
+                return if failed == 0 { Ok(done + kept) } else { Err(Failure::AlreadyReported(1).into()) };
             }
             Err(error) if error.is_outage() && (broken.is_some() || error.effect() != Effect::NotApplied) => {
                 broken.get_or_insert(error);
@@ -167,6 +168,8 @@ pub struct Total {
     pub done: u64,
     /// The names that stay as they were.
     pub failed: u64,
+    /// The names that stay, because they changed after the question.
+    pub kept: u64,
 }
 
 /// Shows the progress and the failures of an operation on many names, and removes the names that fail from `succeeding`.
@@ -179,8 +182,14 @@ pub async fn follow(
     bar: &ProgressBar,
     succeeding: &mut BTreeSet<Name>,
 ) -> Result<Total> {
+    let mut kept = 0;
     let each = |line| {
         match line {
+            FolderLine::Started { .. } => {}
+            FolderLine::Kept { name } => {
+                kept += 1;
+                output.note(&format!("kept {name}: it changed after the question"));
+            }
             FolderLine::Progress { done, total } => {
                 bar.set_length(total);
                 bar.set_position(done);
@@ -189,7 +198,7 @@ pub async fn follow(
                 succeeding.remove(&name);
                 output.error(&anyhow::anyhow!("{name}: {problem}"));
             }
-            FolderLine::Total { done, failed } => return Ok(Some(Total { done, failed })),
+            FolderLine::Total { done, failed } => return Ok(Some(Total { done, failed, kept })),
         }
         Ok(None)
     };

@@ -61,7 +61,7 @@ fn long_page(page: &api::Listing) -> String {
     table_with_optional(["SIZE", "WRITTEN", "TYPE", "NAME"], &["TYPE"], folders.chain(files))
 }
 
-/// Deletes files, and with `recursive` folders.
+/// Deletes files, and with `recursive` folders. What has changed in those after the `cursor` of a question stays.
 pub async fn rm(
     client: &Client,
     output: &Output,
@@ -69,10 +69,11 @@ pub async fn rm(
     recursive: bool,
     version: Option<&str>,
     durability: Durability,
+    cursor: Option<String>,
 ) -> Result<()> {
     let durability: api::Durability = durability.into();
     for given in names {
-        if recursive && folders::delete(client, output, &as_folder(given)?).await? > 0 {
+        if recursive && folders::delete(client, output, &as_folder(given)?, cursor.as_deref()).await? > 0 {
             continue;
         }
         let name = parse(given)?;

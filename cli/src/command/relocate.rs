@@ -147,7 +147,9 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
     let (from, to): (Name, Name) = (as_folder(&copy.from)?, as_folder(&target(copy))?);
     let confirm = Confirm::new(copy.replace, output.is_json());
     let asks = confirm.policy() != Policy::Replace && is_there(client, &to).await?;
+    let mut unchanged_since = None;
     if asks {
+        unchanged_since = Some(client.cursor().await?);
         let what = format!("files in {to} with those in {from}");
         if !confirm.replace(&what).await? {
             return match copy.replace.no_clobber {
@@ -156,7 +158,8 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
             };
         }
     }
-    let request = FolderRequest { from, to, overwrite: asks || confirm.policy() == Policy::Replace };
+    let overwrite = asks || confirm.policy() == Policy::Replace;
+    let request = FolderRequest { from, to, overwrite, unchanged_since };
     let names = folders::relocate(client, output, &request, copies).await?;
     if names == 0 { Err(no_such(&copy.from)) } else { Ok(()) }
 }

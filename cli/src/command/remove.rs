@@ -48,11 +48,13 @@ pub async fn dry_run(
     Ok(())
 }
 
-/// Asks once before any of the folders `names` is deleted, unless they hold no files.
+/// Asks once before any of the folders `names` is deleted, unless they hold no files. Returns the cursor from before
+/// it counted them.
 ///
 /// # Errors
 /// The answer is no, or the node fails.
-pub async fn confirm(client: &Client, output: &Output, names: &[String]) -> Result<()> {
+pub async fn confirm(client: &Client, output: &Output, names: &[String]) -> Result<String> {
+    let cursor = client.cursor().await?;
     let mut files = 0;
     let mut bytes = 0;
     let bar = output.counter("files");
@@ -67,8 +69,9 @@ pub async fn confirm(client: &Client, output: &Output, names: &[String]) -> Resu
         }
     }
     bar.finish_and_clear();
-    if files == 0 {
-        return Ok(());
+    if files > 0 {
+        let question = format!("delete {} ({}) in {}?", count(files, "file"), size(bytes), names.join(", "));
+        require_yes(&question).await?;
     }
-    require_yes(&format!("delete {} ({}) in {}?", count(files, "file"), size(bytes), names.join(", "))).await
+    Ok(cursor)
 }

@@ -189,6 +189,7 @@ async fn set(
     remove_from_deleted(client, output, &user, &unlisted).await?;
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),
+        grants_before: Some(user.grants.clone()),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
     };
     let changed =
@@ -265,7 +266,7 @@ async fn find(client: &Client, name: &UserName) -> Result<UserInfo> {
         Some(user) => Ok(user),
         // The node knows more spellings of a name, and answers an empty change with the user.
         None => {
-            let nothing = UserChange { grants: None, shares_home: None };
+            let nothing = UserChange::default();
             client.call_with(ChangeUser { name: name.clone(), keep_deleted: true }, &nothing).send().await
         }
     }

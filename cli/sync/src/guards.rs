@@ -1,6 +1,7 @@
 //! The checks that `sync --delete` makes before it changes anything.
 
 use std::path::Path;
+use std::rc::Rc;
 
 use anyhow::{Result, anyhow, bail};
 use indicatif::ProgressBar;
@@ -88,6 +89,7 @@ pub async fn check_deletions(
         }
         Verdict::Ask(question) if !sync.dry_run => {
             require_yes(&question).await?;
+            options.confirmed = Some(Rc::new(survey.counted));
             // The user may have mounted the disk before answering.
             Ok(Clearance::default())
         }
@@ -148,8 +150,13 @@ mod tests {
 
     /// The verdict on deleting some of the target's files, if the source has so many.
     fn verdict(consent: Consent, source_files: u64, deleted_files: u64, target_files: u64) -> String {
-        let survey =
-            Survey { source_files, target_files, deleted_files, deletions: deleted_files, plan: None };
+        let survey = Survey {
+            source_files,
+            target_files,
+            deleted_files,
+            deletions: deleted_files,
+            ..Survey::default()
+        };
         format!("{:?}", judge(&survey, consent, "here", "there"))
     }
 

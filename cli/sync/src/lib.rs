@@ -7,6 +7,7 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 mod change_time;
+mod counted_deletions;
 mod damage;
 mod exclude;
 pub mod flags;
@@ -151,6 +152,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         unsent,
         delete: sync.delete,
         max_delete: sync.max_delete,
+        confirmed: None,
         // So that the merge passes on files that look unchanged too.
         checksum: sync.checksum || may_have_damage,
         journal: Some(Rc::clone(&journal)),

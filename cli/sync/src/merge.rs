@@ -13,6 +13,7 @@ use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::platform::HAS_LINKS;
 use kepler_protocol::name::Name;
 
+use crate::counted_deletions::CountedDeletions;
 use crate::journal::Journal;
 use crate::unsent_files::UnsentFiles;
 
@@ -49,6 +50,7 @@ pub enum Reason {
     Unstorable,
     Newer,
     Partial,
+    Unconfirmed,
 }
 
 impl fmt::Display for Reason {
@@ -59,6 +61,7 @@ impl fmt::Display for Reason {
             Self::Unstorable => f.write_str("not deleted, because the store cannot hold a copy of it"),
             Self::Newer => f.write_str("the target is newer"),
             Self::Partial => f.write_str("named like an unfinished download"),
+            Self::Unconfirmed => f.write_str("not deleted, because it changed after the question"),
         }
     }
 }
@@ -77,6 +80,8 @@ pub struct Options {
     pub delete: bool,
     /// How many more items may be deleted.
     pub max_delete: Option<u64>,
+    /// The only items that may be deleted, after a question.
+    pub confirmed: Option<Rc<CountedDeletions>>,
     /// Compare contents even if size and time are equal.
     pub checksum: bool,
     /// Without it, files of the same size and time are equal. With it, they are compared unless it vouches for them.
@@ -209,6 +214,9 @@ impl Merge {
     }
 
     fn delete(&mut self, item: &Item) -> Action {
+        if self.options.confirmed.as_ref().is_some_and(|confirmed| !confirmed.contains(item)) {
+            return self.keep(item).unwrap_or_else(|| Action::LeaveOut(item.clone(), Reason::Unconfirmed));
+        }
         if self.options.max_delete == Some(0) && self.options.delete {
             self.keep(item);
             return Action::Fail(

@@ -18,6 +18,7 @@ use kepler_terminal::warnings::{Warning, Warnings};
 use super::merge::{Action, Merge, NextSide, Options};
 use super::pairing::ClusterPairing;
 use super::{local, remote};
+use crate::counted_deletions::CountedDeletions;
 use crate::exclude::Filter;
 use crate::ignore_files::{is_ignore_file, is_metadata};
 
@@ -54,6 +55,8 @@ pub struct Survey {
     pub deleted_files: u64,
     /// All deletions, folders included.
     pub deletions: u64,
+    /// Those items.
+    pub counted: CountedDeletions,
     /// All actions, unless they are too many.
     pub plan: Option<Vec<Action>>,
 }
@@ -93,12 +96,14 @@ impl Trees<'_> {
         let mut actions = pin!(merge(source, target, Merge::new(Options { max_delete: None, ..options })));
         let mut deleted_files = 0;
         let mut deletions = 0;
+        let mut counted = CountedDeletions::default();
         let mut writes = 0;
         let mut plan = Some(Vec::new());
         while let Some(action) = actions.try_next().await? {
             if let Action::Delete(item) = &action {
                 deleted_files += u64::from(is_file(item));
                 deletions += 1;
+                counted.insert(item);
             }
             writes += usize::from(matches!(action, Action::Write { .. }));
             match &mut plan {
@@ -113,6 +118,7 @@ impl Trees<'_> {
             target_files: target_files.get(),
             deleted_files,
             deletions,
+            counted,
             plan,
         })
     }

@@ -29,6 +29,7 @@
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { refuseStrayFiles } from '$lib/state/drag';
 	import { failover } from '$lib/state/failover.svelte';
+	import { following } from '$lib/state/following';
 	import { inbox } from '$lib/state/inbox';
 	import { live } from '$lib/state/live.svelte';
 	import { isReturnFromProvider } from '$lib/state/provider-visit';
@@ -95,6 +96,11 @@
 		}
 	};
 
+	// Only later renames are followed.
+	$effect(() => {
+		if (identity !== undefined) untrack(() => void following.check());
+	});
+
 	const caller = $derived(session.user?.name ?? session.me?.id);
 	$effect(() => {
 		if (caller !== undefined) return work.start(caller);
@@ -127,7 +133,7 @@
 
 	onMount(() => {
 		settings.apply();
-		const stops = friend || showsGuide ? [] : [live.start(), failover.start(), inbox.start(), session.whenOwnerLeaves(discardWork)];
+		const stops = friend || showsGuide ? [] : [live.start(), failover.start(), following.start(), inbox.start(), session.whenOwnerLeaves(discardWork)];
 		const unload = (event: BeforeUnloadEvent) => {
 			if (hasUnfinishedWork()) event.preventDefault();
 		};

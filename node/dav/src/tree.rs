@@ -278,7 +278,7 @@ impl Tree {
     pub async fn move_folder(&self, from: &str, to: &str) -> FsResult<()> {
         let existing = if self.clears { OverwritePolicy::Clear } else { OverwritePolicy::Keep };
         let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
-        let started = self.services.change_folder(work, Some(self.submitted.clone())).await;
+        let started = self.services.change_folder(work, Some(self.submitted.clone()), None).await;
         let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
         while let Some(line) = lines.next().await {
             match line {
@@ -291,7 +291,10 @@ impl Tree {
                     self.demand_unlocked(to, Scope::Tree).await?;
                     return Err(FsError::GeneralFailure);
                 }
-                FolderLine::Progress { .. } | FolderLine::Failed { .. } => {}
+                FolderLine::Started { .. }
+                | FolderLine::Progress { .. }
+                | FolderLine::Kept { .. }
+                | FolderLine::Failed { .. } => {}
             }
         }
         self.trouble.note(StatusCode::SERVICE_UNAVAILABLE);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_api as api;
 use kepler_api::endpoint::GetChanges;
 use kepler_api::wire::FeedChange;
-use kepler_service::{ChangeQuery, FeedError, FeedPage, GuardedServices, LiveName};
+use kepler_service::{ChangeCursor, ChangeQuery, FeedError, FeedPage, GuardedServices, LiveName};
 use kepler_types::access::Caller;
 use tokio::sync::OwnedSemaphorePermit;
 use warp::http::{StatusCode, header};
@@ -62,6 +62,11 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
         shared_folders,
     };
     Ok(with_consistency(page, consistency).and(KEPLER_SCOPE, scope))
+}
+
+/// The parameter with which a client confirms a preview.
+pub(crate) fn unchanged_since(text: Option<String>) -> Result<Option<ChangeCursor>, Failure> {
+    url::parameter("unchanged_since", text, "a `cursor` of GET /v1/changes")
 }
 
 /// The move of a folder's marker. The page has it only if the caller may know the new name.

@@ -316,6 +316,7 @@ impl From<WriteError> for Failure {
             WriteError::NotFound(_) | WriteError::Collected(_) => Self::not_found(error.to_string()),
             WriteError::Denied(why) => Self::forbidden(why),
             WriteError::NotOwner(why) => Self::forbidden(why).of_kind("not-owner"),
+            WriteError::PreviewGone => Self::new(StatusCode::GONE, "cursor-gone", error.to_string()),
             WriteError::NeedsPassword => Self::forbidden(error.to_string()).of_kind("confirm-password"),
             WriteError::InvalidName(_)
             | WriteError::InvalidAttribute(_)
@@ -409,6 +410,7 @@ impl From<HistoryError> for Failure {
             HistoryError::Off => Self::new(StatusCode::CONFLICT, "history-off", error.to_string()),
             HistoryError::NoSuchPoint { .. }
             | HistoryError::Future { .. }
+            | HistoryError::Ambiguous(_)
             | HistoryError::TooManyFolders(_) => Self::bad_parameter(error.to_string()),
             HistoryError::TooEarly { .. } | HistoryError::Forgotten(..) => {
                 Self::new(StatusCode::BAD_REQUEST, "before-history", error.to_string())

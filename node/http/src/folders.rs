@@ -7,6 +7,7 @@ use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_types::name::Name;
 
 use crate::answer::{LineStream, WithHeaders};
+use crate::changes::unchanged_since;
 use crate::error::Failure;
 use crate::files::receipt_response;
 use crate::{Call, conditions};
@@ -28,7 +29,7 @@ pub(crate) async fn rename(
 ) -> Result<LineStream<FolderLine>, Failure> {
     let existing = existing(&request);
     let work = FolderWork::Move { from: folder(request.from)?, to: folder(request.to)?, existing };
-    Ok(call.services.change_folder(work, None).await?)
+    Ok(call.services.change_folder(work, None, unchanged_since(request.unchanged_since)?).await?)
 }
 
 pub(crate) async fn copy(
@@ -38,12 +39,12 @@ pub(crate) async fn copy(
 ) -> Result<LineStream<FolderLine>, Failure> {
     let existing = existing(&request);
     let work = FolderWork::Copy { from: folder(request.from)?, to: folder(request.to)?, existing };
-    Ok(call.services.change_folder(work, None).await?)
+    Ok(call.services.change_folder(work, None, unchanged_since(request.unchanged_since)?).await?)
 }
 
 pub(crate) async fn delete(call: Call, params: DeleteFolder) -> Result<LineStream<FolderLine>, Failure> {
     let work = FolderWork::Delete(folder(params.name)?);
-    Ok(call.services.change_folder(work, None).await?)
+    Ok(call.services.change_folder(work, None, unchanged_since(params.unchanged_since)?).await?)
 }
 
 fn existing(request: &FolderRequest) -> OverwritePolicy {

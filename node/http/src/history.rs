@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_api::endpoint::{
-    CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListMassDeletions, ListSnapshots,
-    ListTrash, ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles, SetHistoryPolicy,
+    CreateSnapshot, DeleteSnapshot, GetHistoryPolicy, GetHistoryUsage, ListFolderMoves, ListMassDeletions,
+    ListSnapshots, ListTrash, ListVersions, PurgeVersions, RemoveHistoryPolicy, RestoreFiles,
+    SetHistoryPolicy,
 };
 use kepler_api::{NewPolicy, NewSnapshot, PurgeRequest, PurgeScope, RestoreRequest};
 use kepler_records::history::policy::Keep;
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
 use kepler_records::history::{Folder, purge};
-use kepler_service::{Restore, Subject};
+use kepler_service::{Actor, Restore, Subject};
 use kepler_types::name::InvalidName;
 use kepler_types::typed;
 
@@ -19,7 +20,7 @@ use crate::answer::{LineStream, WithHeaders};
 use crate::error::Failure;
 use crate::files::{MAX_PAGE, list_query, page_limit, with_consistency};
 use crate::url::version_of;
-use crate::{Call, url};
+use crate::{Call, changes, url};
 
 pub(crate) async fn versions(call: Call, params: ListVersions) -> Result<api::Versions, Failure> {
     let after = url::parameter("after", params.after, "the `next` of an earlier page")?;
@@ -33,6 +34,10 @@ pub(crate) async fn trash(call: Call, params: ListTrash) -> Result<WithHeaders<a
     Ok(with_consistency(trash, consistency))
 }
 
+pub(crate) async fn folder_moves(call: Call, _: ListFolderMoves) -> Result<api::RecentFolderMoves, Failure> {
+    Ok(call.services.recent_folder_moves().await?)
+}
+
 pub(crate) async fn mass_deletions(call: Call, _: ListMassDeletions) -> Result<api::MassDeletions, Failure> {
     Ok(call.services.mass_deletions().await?)
 }
@@ -42,7 +47,8 @@ pub(crate) async fn restore(
     _: RestoreFiles,
     request: RestoreRequest,
 ) -> Result<LineStream<api::RestoreLine>, Failure> {
-    let RestoreRequest { name, version, as_of, to, dry_run, after } = request;
+    let RestoreRequest { name, version, as_of, to, dry_run, after, by, remove_added, unchanged_since } =
+        request;
     let version = version_of(version)?;
     let is_folder = name.ends_with('/');
     if version.is_some() && (is_folder || as_of.is_some()) {
@@ -56,12 +62,20 @@ pub(crate) async fn restore(
     if to.as_ref().is_some_and(|to| to.is_folder() != is_folder) {
         return Err(Failure::bad_parameter("name and to must both be files, or both end in a slash"));
     }
+    if by.is_some() && (!is_folder || as_of.is_none() || to.is_some()) {
+        return Err(Failure::bad_parameter("by needs a folder and as_of, and cannot be given with to"));
+    }
+    if remove_added && by.is_none() {
+        return Err(Failure::bad_parameter("remove_added applies only with by"));
+    }
+    let actor = by.map(|name| Actor { name: name.trim().to_owned(), removes_added: remove_added });
+    let unchanged_since = changes::unchanged_since(unchanged_since)?;
     let subject = if is_folder {
         Subject::Folder(folder(&name)?, after)
     } else {
         Subject::File(url::parse(&name)?, version)
     };
-    Ok(call.services.restore(Restore { subject, as_of, to, dry_run }).await?)
+    Ok(call.services.restore(Restore { subject, as_of, to, dry_run, actor, unchanged_since }).await?)
 }
 
 pub(crate) async fn policy(call: Call, params: GetHistoryPolicy) -> Result<api::FolderHistory, Failure> {
@@ -116,7 +130,7 @@ pub(crate) async fn purge(
     _: PurgeVersions,
     request: PurgeRequest,
 ) -> Result<LineStream<api::FolderLine>, Failure> {
-    let PurgeRequest { name, version, scope } = request;
+    let PurgeRequest { name, version, scope, unchanged_since } = request;
     let target = match (name.ends_with('/'), version_of(version)?) {
         (true, None) => purge::Target::Folder(folder(&name)?),
         (true, Some(_)) => return Err(Failure::bad_parameter("version applies to a single file")),
@@ -128,7 +142,8 @@ pub(crate) async fn purge(
         PurgeScope::History => purge::Scope::History,
         PurgeScope::Trash => purge::Scope::Trash,
     };
-    Ok(call.services.purge(purge::Request { target, scope, bypass: false }).await?)
+    let request = purge::Request { target, scope, bypass: false };
+    Ok(call.services.purge_unchanged(request, changes::unchanged_since(unchanged_since)?).await?)
 }
 
 /// The parameter `folder`; the whole store without it.

@@ -72,6 +72,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(history::delete_snapshot),
         handle_json(history::purge),
         handle(history::mass_deletions),
+        handle(history::folder_moves),
         handle(sync::fate),
         handle_json(sync::approve),
         handle_json(sync::approved),

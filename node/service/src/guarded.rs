@@ -15,6 +15,7 @@ mod listing;
 mod object_versions;
 mod oidc;
 mod operator;
+mod previews;
 mod purging;
 mod rechecks;
 mod retention;
@@ -56,11 +57,12 @@ use tracing::debug;
 
 pub use self::operator::OperatorServices;
 use crate::cluster::invitations::LOCK_OUT_UNFINISHED;
+use crate::files::folders::JobOptions;
 use crate::{
-    Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
-    InviteError, ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, ReadError, Receipt,
-    Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, WriteError, WriteRequest,
-    random,
+    Body, BodyError, ChangeCursor, ChosenPart, ContentPiece, Description, EventStream, FolderStream,
+    Freshness, InviteError, ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, ReadError,
+    Receipt, Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, WriteError,
+    WriteRequest, random,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -314,6 +316,16 @@ impl GuardedServices {
 
     /// Opens the head of a name, or another version of it.
     pub async fn open(&self, name: &Name, version: Option<Dot>) -> Result<OpenFile, ReadError> {
+        let opened = self.open_stored(name, version).await;
+        if let (Err(ReadError::NotFound(_)), Some(dot)) = (&opened, version)
+            && let Some(stored) = Box::pin(self.name_before_move(name, Some(dot))).await?
+        {
+            return Box::pin(self.open_stored(&stored, version)).await;
+        }
+        opened
+    }
+
+    async fn open_stored(&self, name: &Name, version: Option<Dot>) -> Result<OpenFile, ReadError> {
         match version {
             Some(dot) => self.check_version(name, dot).await?,
             None => self.check_read(name)?,
@@ -462,6 +474,7 @@ impl GuardedServices {
         &self,
         work: FolderWork,
         submitted: Option<SubmittedLocks>,
+        unchanged_since: Option<ChangeCursor>,
     ) -> Result<FolderStream, WriteError> {
         self.check_not_revoked().await?;
         if let Some(to) = work.to() {
@@ -475,9 +488,20 @@ impl GuardedServices {
         }
         self.confirm_write(work.from(), Durability::Quorum).await?;
         Box::pin(self.check_shared_folders(&work)).await?;
-        let is_admin = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
-        let started = self.services.folders.change_folder(work, submitted, self.by.clone(), is_admin);
-        started.await.map_err(|error| self.redact_error(error))
+        let is_admin_of_target = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
+        let previewed = match unchanged_since {
+            Some(cursor) => {
+                let at_risk = work.to().unwrap_or(work.from());
+                Some(self.previewed(at_risk.as_str(), cursor).await?.writes.seen().clone())
+            }
+            None => None,
+        };
+        let options = JobOptions { submitted, by: self.by.clone(), is_admin_of_target, previewed };
+        let started = self.services.folders.change_folder(work, options).await;
+        let lines = started.map_err(|error| self.redact_error(error))?;
+        let caller = self.caller.clone();
+        let is_hidden = move |line: &api::FolderLine| matches!(line, api::FolderLine::Kept { name } if !caller.may_list(name));
+        Ok(Box::pin(lines.filter(move |line| std::future::ready(!is_hidden(line)))))
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `reader` | the versions of a name, a folder at a time or in a snapshot, the trash, and the space that they take |
+//! | `reader` | the versions of a name, a folder at a time or in a snapshot, and the space that they take |
+//! | `trash` | the deleted files of a folder, also from before it was renamed |
 //! | `restore`, `restore_room` | bringing files and folders back, within their quotas |
 //! | `policies`, `snapshots`, `buckets` | the settings that decide what is kept |
 //! | `object_versions` | changing S3's versions, delete markers and object locks |
@@ -25,12 +26,15 @@ pub(crate) mod restore;
 mod restore_room;
 mod snapshots;
 mod sweeper;
+pub(crate) mod trash;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
+use kepler_records::history::folder_moves::FolderMoves;
+use kepler_records::previewed::PreviewedWrites;
 
 use self::buckets::Buckets;
 use self::mass_deletions::MassDeletions;
@@ -53,6 +57,13 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How long a pass or a count may take. Either can read every version in the store.
 const OVERDUE_AFTER: Duration = Duration::from_secs(12 * 3_600);
 
+/// What a preview has shown, as far as it is unchanged.
+pub(crate) struct Preview {
+    pub writes: PreviewedWrites,
+    /// Without those that came later.
+    pub moves: FolderMoves,
+}
+
 pub(crate) struct HistoryServices {
     pub history: Arc<History>,
     pub reader: Arc<HistoryReader>,
@@ -65,7 +76,7 @@ pub(crate) struct HistoryServices {
 impl HistoryServices {
     pub fn new(storage: &Storage, keys: &KeyLayers, files: &FileServices) -> Self {
         let history = Arc::new(History::new(storage));
-        let reader = Arc::new(HistoryReader::new(storage.past.clone(), history.clone(), storage.limits));
+        let reader = Arc::new(HistoryReader::new(storage, history.clone()));
         let restorer =
             Arc::new(Restorer::new(storage, keys.shared_folders.clone(), history.clone(), reader.clone()));
         let object_versions = Arc::new(ObjectVersions::new(storage));

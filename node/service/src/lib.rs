@@ -60,7 +60,7 @@ pub use self::files::multipart::{Upload, UploadPart, is_part};
 pub use self::guarded::{GuardedServices, OperatorServices};
 pub use self::history::object_versions::Removal;
 pub use self::history::reader::HistoryError;
-pub use self::history::restore::{Restore, RestoreStream, Subject};
+pub use self::history::restore::{Actor, Restore, RestoreStream, Subject};
 pub use self::initial_key::InitialKeyCreator;
 pub use self::people::keys::{
     Authenticator, ChosenKey, OidcError, PasswordError, READ_ONLY_SIGN_IN, SecondFactorError, SignInError,

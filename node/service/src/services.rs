@@ -26,6 +26,7 @@ pub struct Services {
     pub past: Arc<storage::Past>,
     /// Answers other members' questions about this node.
     pub responder: Arc<storage::Responder>,
+    pub(crate) folder_moves: storage::FolderMoveLog,
     pub(crate) disks: Arc<storage::MemberDisks>,
     pub(crate) discards: Arc<storage::Discards>,
     pub(crate) names: Arc<storage::Names>,
@@ -95,6 +96,7 @@ impl Services {
         let backups = Arc::new(Backups::new(&storage, &people.keys, &history));
         let cluster = cluster::ClusterServices::new(&storage, &people, &history);
         Self {
+            folder_moves: storage.folder_moves(),
             records: storage.records,
             past: storage.past,
             responder: storage.responder,

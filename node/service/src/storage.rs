@@ -7,6 +7,7 @@
 //! | `room_check`, `discards` | refusing uploads that do not fit the disks; giving back the room of refused writes |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
+//! | `folder_moves` | the old names of folders, under which history has their files |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
 //! | `members`, `responder` | asking other members about themselves; answering their questions |
 //! | `clock_watch` | whether this node believes its wall clock |
@@ -21,6 +22,7 @@ pub(crate) mod change_log;
 pub(crate) mod clock_watch;
 pub(crate) mod discards;
 pub(crate) mod disks;
+pub(crate) mod folder_moves;
 pub(crate) mod inspection;
 pub(crate) mod leases;
 pub(crate) mod members;
@@ -51,6 +53,7 @@ use self::change_log::ChangeLog;
 use self::clock_watch::ClockWatch;
 pub use self::discards::Discards;
 pub use self::disks::MemberDisks;
+pub(crate) use self::folder_moves::FolderMoveLog;
 use self::leases::Leases;
 pub(crate) use self::members::Members;
 pub use self::names::Freshness;
@@ -95,6 +98,10 @@ pub struct Storage {
 }
 
 impl Storage {
+    pub(crate) fn folder_moves(&self) -> FolderMoveLog {
+        FolderMoveLog { records: self.records.clone(), past: self.past.clone() }
+    }
+
     pub fn new(
         config: Config,
         handles: &Handles,

@@ -37,7 +37,7 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Origin, Version};
 pub(crate) use memory::CatalogMemory;
-pub use queries::{CatalogTables, LiveName, Page};
+pub use queries::{CatalogTables, LiveName, Page, fold};
 pub use recent_files::{RecentCursor, RecentPage, RecentQuery, SavedFile};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};

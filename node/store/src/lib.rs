@@ -54,7 +54,7 @@ pub use self::catalog::cluster::ClusterState;
 pub use self::catalog::quotas::{BeforeCount, Quotas};
 pub use self::catalog::{
     CatalogTables, FeedReplay, HistoryPage, LatestEndings, LiveName, NameHistory, Page, PastUsage,
-    RecentCursor, RecentPage, RecentQuery, SavedFile, Select, TouchedNames,
+    RecentCursor, RecentPage, RecentQuery, SavedFile, Select, TouchedNames, fold,
 };
 pub use self::chunks::holdings::Holdings;
 pub use self::chunks::queue::{DueRow, Queue, QueueState};

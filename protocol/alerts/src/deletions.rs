@@ -68,7 +68,7 @@ pub fn headline(deletion: &MassDeletion) -> String {
     format!("{} {verb} {files} files in {places}", one_line(&deletion.author, MAX_AUTHOR))
 }
 
-/// How to undo the deletion, and how to mute its key.
+/// How to stop and undo the deletion, and how to mute its key.
 pub fn advice(deletion: &MassDeletion) -> String {
     let earliest =
         |time: fn(&AffectedFolder) -> UnixMillis| deletion.folders.iter().map(time).min().unwrap_or_default();
@@ -80,15 +80,16 @@ pub fn advice(deletion: &MassDeletion) -> String {
         }
         _ => "FOLDER".to_owned(),
     };
-    // With `--to`, a restore only adds what is missing, and so spares the files that were saved since.
-    let has_overwritten = deletion.folders.iter().any(|folder| folder.has_overwritten);
-    let to = if has_overwritten { String::new() } else { format!(" --to {folder}") };
+    let key = &deletion.key;
+    let revoke = match key.key() {
+        Some(id) => format!("If this was not meant, first revoke the key: `kepler key revoke {id}`.\n"),
+        None => String::new(),
+    };
     format!(
-        "You can undo this until {until} UTC. Preview the restore on Overview in the web UI, or with \
-         `kepler restore -r {folder}{to} --at {} --dry-run`.\n\
-         If this is a backup program, mute its key: `kepler alert mute {}`.",
+        "{revoke}You can undo this until {until} UTC. Preview the restore on Overview in the web UI, or with \
+         `kepler restore -r {folder} --at {} --by {key} --dry-run`.\n\
+         If this is a backup program, mute its key: `kepler alert mute {key}`.",
         earliest(|folder| folder.restore_to),
-        deletion.key,
     )
 }
 

@@ -120,15 +120,19 @@ impl Notice {
         }
     }
 
-    /// Whether this is the notice of a deletion by the same key within a day. Nodes may disagree about its exact start.
+    /// Whether this is the notice of a deletion by the same key within a day, with no undo in between. Nodes may disagree
+    /// about its exact start.
     pub(crate) fn covers(&self, deletion: &MassDeletion, wall: UnixMillis) -> bool {
         let are_near = |one: u64, other: u64| u128::from(one.abs_diff(other)) < DAY.as_millis();
         let Some((began, files)) = self.text.split_once(' ') else { return false };
+        let is_same_start = |began: u64| {
+            are_near(began, deletion.began_at.0) && deletion.previous_undone_at < Some(UnixMillis(began))
+        };
         let has_grown =
             files.parse().is_ok_and(|told| count_files(deletion).saturating_sub(told) >= SECOND_WAVE_FILES);
         self.is_about_deletion()
             && self.subject == deletion.key.as_str()
-            && began.parse().is_ok_and(|began| are_near(began, deletion.began_at.0))
+            && began.parse().is_ok_and(is_same_start)
             && (!has_grown || are_near(self.at.0, wall.0))
     }
 

@@ -166,6 +166,7 @@ operations! {
 
     ListVersions, ListTrash, RestoreFiles, GetHistoryPolicy, SetHistoryPolicy, RemoveHistoryPolicy,
     GetHistoryUsage, ListSnapshots, CreateSnapshot, DeleteSnapshot, PurgeVersions, ListMassDeletions,
+    ListFolderMoves,
 
     GetFate, AddApprovals, FindApprovals, ListSyncs,
 

@@ -92,7 +92,7 @@ pub struct Versions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Trash {
-    /// The last version of each deleted name, by name.
+    /// The last version of each deleted name, by name. A file whose folder was renamed since has its new name.
     pub files: Vec<HistoryVersion>,
     /// Common prefixes up to the delimiter, if one was given.
     #[serde(default)]
@@ -100,6 +100,26 @@ pub struct Trash {
     /// Pass as `after` to continue; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next: Option<String>,
+}
+
+/// `GET /v1/folder-moves`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct RecentFolderMoves {
+    /// Oldest first.
+    pub moves: Vec<RecentFolderMove>,
+}
+
+/// A folder that has got another name. Its files may still be arriving.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct RecentFolderMove {
+    /// Identifies the move. A caller that sees only parts of the folder gets an entry for each, with the same id.
+    pub id: String,
+    /// The old name.
+    pub from: Name,
+    /// The new name.
+    pub to: Name,
 }
 
 /// `POST /v1/restore`.
@@ -124,6 +144,16 @@ pub struct RestoreRequest {
     /// Resume after this name, from a `progress` line.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<Name>,
+    /// Take back only the changes that one actor made in a folder after `as_of`: a user's name, a key's name, or key ids with
+    /// commas between them.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub by: Option<String>,
+    /// With `by`: also delete the files that the actor has added.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub remove_added: bool,
+    /// A `cursor` of `GET /v1/changes` from before the preview. Files that have changed since stay.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub unchanged_since: Option<String>,
 }
 
 /// One line of the answer to `POST /v1/restore`.
@@ -151,6 +181,15 @@ pub enum RestoreLine {
         version: String,
         /// Its size in bytes.
         size: u64,
+        /// In a folder, the caller that changed the name last.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        by: Option<CallerId>,
+    },
+    /// A name that stays, because it has changed after `unchanged_since`, or someone else has changed it after the actor `by`.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+    Kept {
+        /// The name.
+        name: Name,
     },
     /// Sent every half second.
     #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
@@ -230,6 +269,9 @@ pub struct RestoreCounts {
     /// Names for which an older version stood in, because the one of that time was thinned out or purged; absent if none.
     #[serde(skip_serializing_if = "is_zero", default)]
     pub older: u64,
+    /// Names with a `kept` line; absent if none.
+    #[serde(skip_serializing_if = "is_zero", default)]
+    pub kept: u64,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -261,6 +303,7 @@ impl std::ops::Add for RestoreCounts {
             failed: self.failed.saturating_add(other.failed),
             bytes: self.bytes.saturating_add(other.bytes),
             older: self.older.saturating_add(other.older),
+            kept: self.kept.saturating_add(other.kept),
         }
     }
 }
@@ -413,12 +456,15 @@ pub struct PurgeRequest {
     /// Which versions are destroyed.
     #[serde(default)]
     pub scope: PurgeScope,
+    /// A `cursor` of `GET /v1/changes` from before the preview. Names that have changed since keep all their versions.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub unchanged_since: Option<String>,
 }
 
 impl PurgeRequest {
     /// A purge of all versions of a file or folder.
     pub fn new(name: String) -> Self {
-        Self { name, version: None, scope: PurgeScope::default() }
+        Self { name, version: None, scope: PurgeScope::default(), unchanged_since: None }
     }
 }
 

@@ -23,6 +23,9 @@ pub struct MassDeletion {
     pub author: String,
     /// When it began.
     pub began_at: UnixMillis,
+    /// When the key's previous mass deletion was undone, if it was.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub previous_undone_at: Option<UnixMillis>,
     /// One entry for each top-level folder, the one with the most files first.
     pub folders: Vec<AffectedFolder>,
 }
@@ -39,7 +42,7 @@ pub struct AffectedFolder {
     pub has_deleted: bool,
     /// Whether any was overwritten.
     pub has_overwritten: bool,
-    /// The `as_of` of a restore that undoes it.
+    /// The `as_of` of a restore that undoes it, with the key as `by`.
     pub restore_to: UnixMillis,
     /// When history stops reaching back that far.
     pub undo_until: UnixMillis,

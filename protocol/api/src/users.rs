@@ -43,6 +43,10 @@ impl NewUser {
 pub struct UserChange {
     /// Replaces their permissions outside their home.
     pub grants: Option<Vec<Grant>>,
+    /// The permissions from which `grants` was edited. Only the folders in which the two differ are changed then. If
+    /// someone else has changed one of those, the answer is 409.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub grants_before: Option<Vec<Grant>>,
     /// Whether they may make links in their home.
     pub shares_home: Option<bool>,
 }

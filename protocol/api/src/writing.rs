@@ -214,12 +214,15 @@ pub struct FolderRequest {
     /// Whether its files replace those with the same names in `to`. Otherwise they fail.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub overwrite: bool,
+    /// A `cursor` of `GET /v1/changes` from before the preview. Files in `to` that have changed since are not replaced.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub unchanged_since: Option<String>,
 }
 
 impl FolderRequest {
     /// A move or copy that replaces no file.
     pub const fn new(from: Name, to: Name) -> Self {
-        Self { from, to, overwrite: false }
+        Self { from, to, overwrite: false, unchanged_since: None }
     }
 }
 
@@ -228,6 +231,18 @@ impl FolderRequest {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub enum FolderLine {
+    /// The first line of a delete with `unchanged_since`.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+    Started {
+        /// The node's time. A restore with this `as_of`, and with the caller as `by`, undoes the delete.
+        at: UnixMillis,
+    },
+    /// A name that stays, because it has changed after `unchanged_since`. The `total` does not count it.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+    Kept {
+        /// The name.
+        name: Name,
+    },
     /// How far it is; every half second.
     #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {

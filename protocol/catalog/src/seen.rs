@@ -105,6 +105,19 @@ impl SeenSet {
         true
     }
 
+    /// Removes one number.
+    fn remove(&mut self, sequence: u64) {
+        let Some(last) = self.end_of(sequence).filter(|_| sequence > 0) else { return };
+        match self.runs.range(..=sequence).next_back() {
+            None => self.prefix = sequence - 1,
+            Some((&first, _)) if first == sequence => _ = self.runs.remove(&first),
+            Some((&first, _)) => _ = self.runs.insert(first, sequence - 1),
+        }
+        if sequence < last {
+            self.runs.insert(sequence + 1, last);
+        }
+    }
+
     /// Removes `first` to `last` inclusive, after a disk lost their rows.
     pub fn forget(&mut self, first: u64, last: u64) {
         let before = std::mem::take(self);
@@ -165,6 +178,13 @@ impl Seen {
     /// Marks `dot`; says whether it was new.
     pub fn insert(&mut self, dot: Dot) -> bool {
         self.0.entry(dot.origin).or_default().insert(dot.sequence)
+    }
+
+    /// Removes `dot`.
+    pub fn remove(&mut self, dot: &Dot) {
+        if let Some(set) = self.0.get_mut(&dot.origin) {
+            set.remove(dot.sequence);
+        }
     }
 
     /// Marks all that `other` has.

@@ -19,13 +19,18 @@ mod window;
 
 use kepler_catalog::relocation::FOLDER_JOBS;
 use kepler_catalog::seen::Seen;
+use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
+use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{
-    Cbor, EncodedRecord, Encoding, MAX_BODY_BYTES, MalformedRecord, Record, TooLarge, to_cbor,
+    Cbor, EncodedRecord, Encoding, MAX_BODY_BYTES, MalformedRecord, Record, TooLarge, name_of, to_cbor,
 };
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
+
+use crate::procedure::{Call, Procedure};
+use crate::records::{get, update};
 
 /// The largest `seen` that is kept in a job's attributes, where it needs no chunk: a folder can be deleted on a full disk.
 const INLINE_SEEN_BYTES: usize = 4 << 10;
@@ -155,6 +160,8 @@ pub struct JobRecord {
     pub after: Option<String>,
     /// The versions that the job may touch.
     pub seen: Seen,
+    /// The caller that its writes are recorded for, on whichever node.
+    pub by: Option<CallerId>,
 }
 
 impl Record for JobRecord {
@@ -178,6 +185,7 @@ impl Encoding for JobRecord {
             ("node", Some(self.node.as_str())),
             ("begun", Some(if self.begun { "1" } else { "0" })),
             ("after", self.after.as_deref()),
+            ("by", self.by.as_ref().map(CallerId::as_str)),
         ] {
             value.map(|value| encoded.set(field, value)).transpose()?;
         }
@@ -196,12 +204,23 @@ impl Encoding for JobRecord {
             begun: has_begun(encoded),
             after: encoded.parse_optional("after")?,
             seen: minicbor::decode(encoded.get_or_spilled("seen")?)?,
+            by: encoded.parse_optional("by")?,
         })
     }
 }
 
 fn has_begun(encoded: &EncodedRecord) -> bool {
     encoded.attributes.get("begun") != Some(b"0")
+}
+
+/// Gives the folder `to` the quota of `from`, unless it has one, and takes it from `from`.
+pub fn move_quota(from: Name, to: Name) -> Procedure<()> {
+    Procedure::new(async move |calls| {
+        let Some(quota) = get::<QuotaLimit>(&calls, &from).await? else { return Ok(()) };
+        let bytes = quota.value.0;
+        update(&calls, &to, |there: Option<QuotaLimit>| Ok(there.or(Some(QuotaLimit(bytes))))).await?;
+        calls.conditionally(Call::delete(name_of::<QuotaLimit>(&from)?)).await.map(drop)
+    })
 }
 
 /// A move that left names behind. Its target holds files that exist nowhere else, so a retry must not clear it.
@@ -251,6 +270,7 @@ mod tests {
             begun: true,
             after: Some("x/1".into()),
             seen,
+            by: None,
         }
     }
 
@@ -273,7 +293,8 @@ mod tests {
 
     #[test]
     fn a_large_set_of_seen_versions_goes_into_the_body() {
-        let large = JobRecord { work: moving("x/", "y/", OverwritePolicy::Clear), ..job(1_000) };
+        let work = moving("x/", "y/", OverwritePolicy::Clear);
+        let large = JobRecord { work, by: Some(CallerId::Root), ..job(1_000) };
         let encoded = large.encode().unwrap();
         assert!(encoded.attributes.get("seen").is_none() && encoded.body.len() > INLINE_SEEN_BYTES);
         assert_eq!(JobRecord::decode(&encoded), Ok(large));

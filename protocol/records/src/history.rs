@@ -18,8 +18,11 @@
 //! | [`steady_clock`] | when the sweep believes a clock that has jumped |
 //! | [`purge`] | what an admin's purge destroys |
 //! | [`folders`] | what history means for moving a folder and deleting a bucket |
+//! | [`folder_moves`] | which past versions belong to a folder that has got another name |
 //! | [`timeline`], `walk` | how procedures read all versions of a name, in bounded memory |
 //! | [`as_of`], [`restore`] | what a name held at a time or in a snapshot, and what a restore does with it |
+//! | [`restore_point`] | what a restore leaves, so that it can be undone |
+//! | [`undo`] | what taking back one actor's changes does with a name |
 //! | [`trail`] | which versions a file had under earlier names, and which one undoes its last change |
 //! | [`mass_deletion`] | when a caller has deleted or overwritten so many files that the owner is told |
 //! | [`object_version`] | which versions are S3 object versions and delete markers |
@@ -31,6 +34,7 @@ pub mod as_of;
 pub mod bucket;
 pub mod busy_files;
 pub mod calls;
+pub mod folder_moves;
 pub mod folders;
 mod ledger;
 pub mod lifecycle;
@@ -42,6 +46,7 @@ pub mod policy;
 pub mod purge;
 pub mod refusal;
 pub mod restore;
+pub mod restore_point;
 pub mod rules;
 pub mod schedule;
 pub mod snapshot;
@@ -53,6 +58,7 @@ pub(crate) mod tests;
 pub mod thinning;
 pub mod timeline;
 pub mod trail;
+pub mod undo;
 mod walk;
 
 use std::fmt;

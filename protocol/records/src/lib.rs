@@ -13,6 +13,7 @@
 //! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
+//! | [`previewed`] | which writes a confirmed delete, restore or purge may touch |
 //! | [`multipart`] | how a multipart upload ends exactly once |
 //! | [`lock`] | WebDAV locks |
 //! | [`approvals`], [`syncs`] | deletions that a user has approved; the state of each device's two-way sync |
@@ -31,6 +32,7 @@ pub mod keys;
 pub mod lock;
 pub mod multipart;
 pub mod oidc;
+pub mod previewed;
 pub mod procedure;
 pub mod records;
 pub mod rename;

@@ -317,8 +317,8 @@ pub enum Failure {
     /// A different file has the target name.
     #[error("file {0} already exists")]
     Exists(Name),
-    /// A name was written or deleted after a restore had read it.
-    #[error("{0} changed during the restore")]
+    /// A name was written or deleted after a restore had read it, or after a preview.
+    #[error("{0} has changed meanwhile")]
     Changed(Name),
     /// A name has no file, or not this version.
     #[error("there is no file {0}")]

@@ -157,12 +157,16 @@ test('Overview shows a mass deletion with the preview of its restore, and mutes 
 	await notice.getByRole('link', { name: 'Preview the restore' }).click();
 	await page.getByRole('dialog').getByText('200 files will come back').waitFor();
 	await page.goBack();
-	await notice.getByRole('button', { name: 'Mute this key' }).click();
+	await notice.getByRole('button', { name: 'Mute this key…' }).click();
+	await page.getByRole('dialog').getByRole('button', { name: 'Mute', exact: true }).click();
 	await notice.waitFor({ state: 'detached' });
 	await openTab(page, 'Settings');
 	await page.getByRole('button', { name: /^Unmute/ }).click();
 	await page.locator('[data-muted]').waitFor({ state: 'detached' });
 	await openTab(page, 'Overview');
+	await notice.getByRole('button', { name: 'Revoke this key…' }).click();
+	await page.getByRole('dialog').getByRole('button', { name: 'Revoke', exact: true }).click();
+	await notice.getByRole('button', { name: 'Revoke this key…' }).waitFor({ state: 'detached' });
 	await notice.getByRole('button', { name: 'Got it' }).click();
 	await notice.waitFor({ state: 'detached' });
 	assert.deepEqual(page.complaints, []);

@@ -224,6 +224,7 @@ def alerts(_):
     admin("PUT /v1/muted-keys/{id}", id="root")
     admin("DELETE /v1/muted-keys/{id}", id="root")
     admin("GET /v1/mass-deletions")
+    admin("GET /v1/folder-moves")
     admin("DELETE /v1/alerts/{id}", id=alert["id"])
     alert = admin("POST /v1/email-alerts", {"to": "anna@home.test", "server": "127.0.0.1"})
     admin("DELETE /v1/alerts/{id}", id=alert["id"])

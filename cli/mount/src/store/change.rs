@@ -158,7 +158,7 @@ impl Store {
     pub async fn rename_folder(&self, from: Name, to: Name) -> Result<()> {
         let leaving = self.own_changes.begin(ChangeKind::Within, &from);
         let arriving = self.own_changes.begin(ChangeKind::Within, &to);
-        let request = FolderRequest { from, to, overwrite: false };
+        let request = FolderRequest::new(from, to);
         let rename = || async {
             let mut failed = None;
             let line = |line| {

@@ -42,7 +42,12 @@ impl Client {
         Ok((page, has_majority))
     }
 
-    /// The same for a two-way sync, which may report its state.
+    /// The feed's present cursor. Taken before a question, it keeps the confirmed operation from what changes meanwhile.
+    pub async fn cursor(&self) -> Result<String> {
+        Ok(self.changes("", None, false).await?.0.cursor)
+    }
+
+    /// Like [`Client::changes`] for a two-way sync, which may report its state.
     ///
     /// # Errors
     /// As [`Client::changes`].

@@ -49,11 +49,18 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
     if names.iter().any(String::is_empty) {
         return Err(Failure::Usage("the name is empty: write / to purge the whole store".to_owned()).into());
     }
+    let mut cursor = None;
     if !force && is_interactive(output.is_json()) {
+        cursor = Some(client.cursor().await?);
         require_yes(&format!("destroy {what} {}? This cannot be undone.", names.join(", "))).await?;
     }
     for given in names {
-        let request = |name: String| PurgeRequest { name, version: version.clone(), scope };
+        let request = |name: String| PurgeRequest {
+            name,
+            version: version.clone(),
+            scope,
+            unchanged_since: cursor.clone(),
+        };
         let is_folder = given.ends_with('/');
         if is_folder && !recursive {
             return Err(Failure::Usage(format!("{given} is a folder: add -r to purge its contents")).into());
@@ -89,18 +96,18 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
     Ok(())
 }
 
-/// Sends one request, and returns the number of names that it purged.
+/// Sends one request, and returns the number of names that it purged or had to keep.
 async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> Result<u64> {
     let lines = with_password(client, || client.call_with(PurgeVersions, request).open()).await?;
     let name = &request.name;
     let bar = output.counter(if name.ends_with('/') { "names" } else { "versions" });
     let total = follow(lines, output, &bar, &mut BTreeSet::new()).await;
     bar.finish_and_clear();
-    let Total { done, failed } =
+    let Total { done, failed, kept } =
         total.with_context(|| format!("{name} was only partly purged: run the same command again"))?;
     if done + failed > 0 {
         let line = json!({ "purged": name, "done": done, "failed": failed });
         output.print(&line, |_| format!("{name} purged: {}", count(done, "name")))?;
     }
-    if failed == 0 { Ok(done) } else { Err(Failure::AlreadyReported(1).into()) }
+    if failed == 0 { Ok(done + kept) } else { Err(Failure::AlreadyReported(1).into()) }
 }

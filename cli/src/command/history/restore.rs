@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
+use kepler_protocol::access::CallerId;
 use kepler_protocol::api::endpoint::RestoreFiles;
 use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreRequest};
 use kepler_protocol::time::UnixMillis;
@@ -15,6 +16,7 @@ use kepler_requests::{Cause, Client, Effect, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, count, literal, size};
 use serde_json::json;
 
+use super::authors::Authors;
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
 use crate::args::Restore;
 use crate::command::target::{is_folder, last_segment};
@@ -30,9 +32,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// # Errors
 /// There is nothing to restore, some names did not get their exact state, or no node could finish.
 pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()> {
-    let Restore { name, recursive, version, at, to, dry_run } = flags;
+    let Restore { name, recursive, version, at, to, by, remove_added, dry_run } = flags;
     let client = &client.clone().with_members().await.with_watchdog()?;
-    let mut request = RestoreRequest { version, dry_run, ..RestoreRequest::default() };
+    let mut request = RestoreRequest { version, dry_run, by, remove_added, ..RestoreRequest::default() };
     if recursive {
         let mut is_complete = true;
         if let Some(at) = at {
@@ -97,13 +99,24 @@ struct Run<'a> {
     progressed_at: Instant,
     /// What happened to the names up to `request.after`.
     counts: RestoreCounts,
+    /// The keys whose changes a dry run has listed.
+    keys: Vec<CallerId>,
 }
 
 impl<'a> Run<'a> {
     fn new(client: &'a Client, output: &'a Output, request: RestoreRequest) -> Self {
         let bar = output.counter("names");
         let counts = RestoreCounts::default();
-        Self { client, output, bar, request, started_at: None, progressed_at: Instant::now(), counts }
+        Self {
+            client,
+            output,
+            bar,
+            request,
+            started_at: None,
+            progressed_at: Instant::now(),
+            counts,
+            keys: Vec::new(),
+        }
     }
 
     async fn finish(mut self) -> Result<()> {
@@ -112,7 +125,7 @@ impl<'a> Run<'a> {
         if self.started_at.is_none() || self.request.dry_run && ended.is_err() {
             return ended;
         }
-        let Self { output, request, counts, started_at, .. } = self;
+        let Self { client, output, request, counts, started_at, keys, .. } = self;
         let name = &request.name;
         ended.with_context(|| format!("{name} was only partly restored: {}", how_to_resume(&request)))?;
         let total = json!({
@@ -125,6 +138,12 @@ impl<'a> Run<'a> {
             true => summary(&request, counts),
             false => String::new(),
         })?;
+        if request.by.is_some() && !keys.is_empty() {
+            let authors = Authors::of(client, keys.iter()).await;
+            let named: Vec<String> =
+                keys.iter().map(|key| format!("{key} ({})", authors.name(Some(key)))).collect();
+            output.note(&format!("these are the changes of {}", named.join(", ")));
+        }
         if counts.older > 0 && is_folder {
             output.note(&format!("warning: an older version stands in for {}", count(counts.older, "file")));
         }
@@ -133,7 +152,11 @@ impl<'a> Run<'a> {
         {
             output.note(&format!("to undo this, restore the folder with --at {at}"));
         }
-        if counts.failed + counts.older == 0 { Ok(()) } else { Err(Failure::AlreadyReported(1).into()) }
+        if counts.failed + counts.older + counts.kept == 0 {
+            Ok(())
+        } else {
+            Err(Failure::AlreadyReported(1).into())
+        }
     }
 
     async fn repeat_until_done(&mut self) -> Result<()> {
@@ -165,7 +188,8 @@ impl<'a> Run<'a> {
                     self.started_at.get_or_insert(*at);
                     self.request.as_of.clone_from(as_of);
                 }
-                RestoreLine::Change { action, name, version, size: bytes } => {
+                RestoreLine::Change { action, name, version, size: bytes, by } => {
+                    self.keys.extend(by.clone().filter(|key| !self.keys.contains(key)));
                     let verb = verb(*action, self.request.dry_run);
                     let text =
                         |_: &_| format!("{verb} {} ({}, version {version})", literal(name), size(*bytes));
@@ -181,6 +205,11 @@ impl<'a> Run<'a> {
                 }
                 RestoreLine::Failed { name, problem, .. } => {
                     self.output.error(&anyhow::anyhow!("{name}: {problem}"));
+                }
+                RestoreLine::Kept { name } => {
+                    self.output.print(&line, |_| {
+                        format!("kept {}: someone else has changed it since", literal(name))
+                    })?;
                 }
                 RestoreLine::Stopped { problem, .. } => {
                     return Err(Failure::Unavailable(problem.clone()).into());
@@ -205,16 +234,21 @@ const fn verb(action: RestoreAction, dry_run: bool) -> &'static str {
 }
 
 fn summary(request: &RestoreRequest, counts: RestoreCounts) -> String {
-    let RestoreCounts { created, replaced, deleted, unchanged, failed, bytes, .. } = counts;
+    let RestoreCounts { created, replaced, deleted, unchanged, failed, bytes, kept, .. } = counts;
     let name = request.to.as_ref().map_or(request.name.as_str(), |to| to.as_str());
-    let as_of = request.as_of.as_ref().map(|as_of| format!(" as of {as_of}")).unwrap_or_default();
-    if created + replaced + deleted + failed == 0 {
+    let as_of = match (&request.by, &request.as_of) {
+        (Some(by), Some(since)) => format!(" without the changes of {} since {since}", literal(by)),
+        (None, Some(as_of)) => format!(" as of {as_of}"),
+        (_, None) => String::new(),
+    };
+    if created + replaced + deleted + failed + kept == 0 {
         return format!("{name}{as_of}: nothing to change");
     }
+    let kept = if kept == 0 { String::new() } else { format!(", {kept} kept") };
     let dry_run = if request.dry_run { " (dry run)" } else { "" };
     let failed = if failed == 0 { String::new() } else { format!(", {failed} failed") };
     format!(
-        "{name}{as_of}{dry_run}: {} restored ({}), {deleted} deleted, {unchanged} unchanged{failed}",
+        "{name}{as_of}{dry_run}: {} restored ({}), {deleted} deleted, {unchanged} unchanged{kept}{failed}",
         count(created + replaced, "name"),
         size(bytes),
     )

@@ -129,3 +129,18 @@ fn files_and_folders_replace_each_other_but_never_share_a_name() {
         ["write a.txt", "fail a/", "write a0", "write a"]
     );
 }
+
+#[test]
+fn after_a_question_only_the_counted_items_are_deleted() {
+    let mut counted = CountedDeletions::default();
+    ["d/", "d/edited 1 1", "gone"].iter().for_each(|text| counted.insert(&item(text)));
+    let options = Options { delete: true, confirmed: Some(Rc::new(counted)), ..Options::default() };
+    let mut merge = Merge::new(options);
+    let mut actions = VecDeque::new();
+    for text in ["d/", "d/edited 1 2", "gone", "new"] {
+        merge.step(None, Some(&item(text)), &mut actions);
+    }
+    merge.step(None, None, &mut actions);
+    let kept = |text| Action::LeaveOut(item(text), Reason::Unconfirmed);
+    assert_eq!(actions, [kept("d/edited 1 2"), Action::Delete(item("gone")), kept("new")]);
+}

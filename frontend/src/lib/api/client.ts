@@ -27,6 +27,9 @@ export const list = (
 	signal?: AbortSignal
 ): Promise<Listing> => json(`/v1/files${query(parameters)}`, { signal });
 
+/** The present position of the change feed. Taken before a preview, it keeps the confirmed operation from what changes later. */
+export const cursor = async (signal?: AbortSignal): Promise<string> => (await json<{ cursor: string }>('/v1/changes', { signal })).cursor;
+
 export const stat = (name: string, signal?: AbortSignal): Promise<Stat> =>
 	json(`/v1/stat/${encodeName(name)}`, { signal });
 

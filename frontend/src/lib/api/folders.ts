@@ -4,9 +4,10 @@
  * An answer that breaks off is asked for again, and goes on where it was.
  */
 import { encodeName } from '$lib/format/names';
-import { request, Unreachable, type RequestOptions } from './http';
+import { query } from './client';
+import { json, request, Unreachable, type RequestOptions } from './http';
 import { errorOf, lines, parseLine } from './lines';
-import type { FolderLine } from './types';
+import type { FolderLine, RecentFolderMove, RecentFolderMoves } from './types';
 
 export interface Progress {
 	done: number;
@@ -19,6 +20,10 @@ export interface Outcome {
 	problems: Map<string, Error>;
 	/** How many there are in all. */
 	failed: number;
+	/** The names that stay because they changed after the preview. */
+	kept: Set<string>;
+	/** When a confirmed delete began, by the node's clock. */
+	startedAt?: string;
 }
 
 const MOST_PROBLEMS = 100_000;
@@ -27,23 +32,24 @@ const ATTEMPTS = 5;
 const PAUSE_MS = 1_000;
 
 /** A line, or null where it is of a kind that this app does not know. */
-export const readLine = (line: string): FolderLine | null => parseLine<FolderLine>(line, ['progress', 'failed', 'total']);
+export const readLine = (line: string): FolderLine | null => parseLine<FolderLine>(line, ['started', 'progress', 'kept', 'failed', 'total']);
 
 /** Runs an operation on a folder to its end, and repeats it after an interruption. @throws {ApiError}, {@link Unreachable} */
 export async function whole(path: string, options: RequestOptions, onProgress: (progress: Progress) => void): Promise<Outcome> {
 	const problems = new Map<string, Error>();
+	const report: Pick<Outcome, 'kept' | 'startedAt'> = { kept: new Set() };
 	let before = 0;
 	for (let vain = 0; ; vain += 1) {
 		let done = 0;
 		try {
 			for await (const line of lines(await request(path, options), readLine)) {
-				if (line.type === 'total') return { done: before + line.done, problems, failed: line.failed };
-				if (line.type === 'failed') {
-					if (problems.size < MOST_PROBLEMS) problems.set(line.name, errorOf(line));
-					continue;
-				}
-				done = line.done;
-				onProgress({ done: before + done, total: before + line.total });
+				if (line.type === 'total') return { done: before + line.done, problems, failed: line.failed, ...report };
+				if (line.type === 'started') report.startedAt ??= line.at;
+				else if (line.type === 'kept') report.kept.add(line.name);
+				else if (line.type === 'progress') {
+					done = line.done;
+					onProgress({ done: before + done, total: before + line.total });
+				} else if (problems.size < MOST_PROBLEMS) problems.set(line.name, errorOf(line));
 			}
 		} catch (error) {
 			if (!(error instanceof Unreachable)) throw error;
@@ -69,5 +75,9 @@ export const move = (from: string, to: string, onProgress: (progress: Progress) 
 export const copy = (from: string, to: string, onProgress: (progress: Progress) => void): Promise<Outcome> =>
 	whole('/v1/folders/copy', jsonBody({ from, to }), onProgress);
 
-export const remove = (name: string, onProgress: (progress: Progress) => void): Promise<Outcome> =>
-	whole(`/v1/folders/${encodeName(name)}`, { method: 'DELETE' }, onProgress);
+/** With the `cursor` from before a preview, files that have changed since stay. */
+export const remove = (name: string, onProgress: (progress: Progress) => void, cursor?: string): Promise<Outcome> =>
+	whole(`/v1/folders/${encodeName(name)}${query({ unchanged_since: cursor })}`, { method: 'DELETE' }, onProgress);
+
+/** The folders that were renamed in the last minutes, oldest first. */
+export const recentMoves = async (): Promise<RecentFolderMove[]> => (await json<RecentFolderMoves>('/v1/folder-moves')).moves;

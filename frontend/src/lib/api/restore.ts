@@ -12,6 +12,8 @@ export interface Restored {
 	/** The names that stayed as they were or got an older version, and why; at most {@link MOST_PROBLEMS}. */
 	problems: Map<string, Error>;
 	failed: number;
+	/** The names that stay because someone has changed them since. */
+	kept: Set<string>;
 }
 
 /** The response for a single file begins only once the node has checked all its chunks. */
@@ -21,7 +23,7 @@ const MOST_PROBLEMS = 100;
 const RETRIES = 5;
 const PAUSE_MS = 1_000;
 
-const parse = (text: string) => parseLine<RestoreLine>(text, ['started', 'change', 'progress', 'failed', 'stopped', 'total']);
+const parse = (text: string) => parseLine<RestoreLine>(text, ['started', 'change', 'progress', 'kept', 'failed', 'stopped', 'total']);
 
 /** The lines of one request, up to its `total`. @throws {Unreachable} if it ends without one. */
 async function* attempt(restore: RestoreRequest, signal?: AbortSignal): AsyncGenerator<RestoreLine> {
@@ -38,7 +40,7 @@ export const preview = (restore: RestoreRequest, signal?: AbortSignal): AsyncGen
 
 /** Restores a file or folder, and resumes after an interruption. Aborting `signal` stops it; what is restored by then stays. */
 export async function run(restore: RestoreRequest, onProgress: (progress: Progress) => void = () => {}, signal?: AbortSignal): Promise<Restored> {
-	const restored: Restored = { startedAt: '', problems: new Map(), failed: 0 };
+	const restored: Restored = { startedAt: '', problems: new Map(), failed: 0, kept: new Set() };
 	const next = { ...restore };
 	let examined = 0;
 	for (let retries = 0; ; retries += 1) {
@@ -55,6 +57,7 @@ export async function run(restore: RestoreRequest, onProgress: (progress: Progre
 					restored.startedAt ||= line.at;
 					next.as_of = line.as_of;
 				} else if (line.type === 'failed') pending.push([line.name, errorOf(line)]);
+				else if (line.type === 'kept') restored.kept.add(line.name);
 				else if (line.type === 'progress') {
 					confirm();
 					next.after = line.after ?? next.after;

@@ -6,6 +6,7 @@
 	import { fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { downloadArchive } from '$lib/state/download';
 	import { Folder, type Row } from '$lib/state/folder.svelte';
+	import { following } from '$lib/state/following';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { RECENT_HREF } from '$lib/state/screens';
 	import { Selection } from '$lib/state/selection.svelte';
@@ -54,6 +55,8 @@
 
 	function changed(): Promise<void> {
 		session.refresh();
+		// Before the user can reuse a folder's old name.
+		void following.check();
 		void quotas.load();
 		sharing.load();
 		return folder.refresh();

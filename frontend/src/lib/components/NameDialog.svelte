@@ -38,7 +38,7 @@
 	const wrong = $derived(isUnchanged ? null : refuse(chosen));
 	const consequences = $derived.by(() => {
 		if (verb !== 'Rename') return 'The copy starts without earlier versions.';
-		return isFolder ? 'Share links into it stop working, and its trash stays under the old name.' : 'Share links to it stop working.';
+		return isFolder ? 'Share links into it stop working.' : 'Share links to it stop working.';
 	});
 	const id = $props.id();
 

@@ -1,6 +1,6 @@
 /** The addresses of the history pages, and history in plain words. */
 import type { AffectedFolder, FolderHistory } from '$lib/api';
-import { localIso, plural } from './format';
+import { count, localIso, plural } from './format';
 import { base, folder, folderHref, isFolder, shortName, visible } from './names';
 
 export { minute } from './format';
@@ -12,8 +12,15 @@ export const historyHref = (prefix: string): string => `${folderHref(prefix)}?hi
 /** The page of a folder at a time or in a snapshot. */
 export const pastHref = (prefix: string, asOf: string): string => `${folderHref(prefix)}?at=${encodeURIComponent(asOf)}`;
 
-/** The same page, with the preview of its restore open. */
-export const restoreHref = (prefix: string, asOf: string): string => `${pastHref(prefix, asOf)}&restore`;
+/** The same page, with the preview of undoing one key's changes open. */
+export const undoHref = (prefix: string, asOf: string, key: string): string => `${pastHref(prefix, asOf)}&restore=${encodeURIComponent(key)}`;
+
+/** `a.txt and 2 more were changed meanwhile, and stay as they are.` */
+export function keptNames(names: ReadonlySet<string>, when = 'meanwhile'): string {
+	const [first = ''] = names;
+	if (names.size === 1) return `${shortName(first)} was changed ${when}, and stays as it is.`;
+	return `${shortName(first)} and ${count(names.size - 1)} more were changed ${when}, and stay as they are.`;
+}
 
 /** `anna (laptop) deleted 1,200 files in photos/2019.` */
 export function massDeletion(author: string, { folder, files, has_deleted, has_overwritten }: AffectedFolder): string {

@@ -38,6 +38,13 @@ class Authors {
 		return this.#names.get(id);
 	}
 
+	/** Callers by what they are called, so that a person's devices are one entry. */
+	grouped(callers: Iterable<string>): { label: string; ids: string[] }[] {
+		const labelOf = (id: string): string => (id === 'root' ? 'the API token' : id === 'anyone' ? 'visitors' : this.#names.get(id) || `key ${id}`);
+		const all = [...callers];
+		return [...new Set(all.map(labelOf))].map((label) => ({ label: visible(label), ids: all.filter((id) => labelOf(id) === label) }));
+	}
+
 	/** ` by Anna`, with its leading space. It is empty for an unknown caller, and for the API token's own writes. */
 	by(id: string | null | undefined): string {
 		if (!id) return '';

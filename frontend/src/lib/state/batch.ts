@@ -25,6 +25,12 @@ export class Batch {
 		return this.#repeated.has(name);
 	}
 
+	/** Gives its names those of a renamed folder. */
+	follow(rename: (name: string) => string): void {
+		for (const name of [...this.#repeated]) this.#repeated.add(rename(name));
+		for (const numbers of [this.#claims, this.#lastNumbers]) for (const [name, number] of [...numbers]) numbers.set(rename(name), number);
+	}
+
 	/** Reserves a name for an upload; false if another upload of the batch has it. */
 	claim(name: string, uploadId: number): boolean {
 		if (!this.#claims.has(name)) this.#claims.set(name, uploadId);

@@ -16,12 +16,15 @@ export class Below {
 	/** `more`: there are more than can be brought back. */
 	state = $state<'reading' | 'whole' | 'more' | 'failed'>('reading');
 	readonly lists = new Map<string, Deleted[]>();
+	/** From before the count. The delete leaves what has changed since. */
+	cursor: string | undefined;
 	#abort = new AbortController();
 
 	constructor(readonly folders: string[]) {}
 
 	async read(): Promise<void> {
 		try {
+			this.cursor = await api.cursor(this.#abort.signal);
 			for (const prefix of this.folders) {
 				const list: Deleted[] = [];
 				this.lists.set(prefix, list);

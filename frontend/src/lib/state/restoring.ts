@@ -12,6 +12,12 @@ export interface Plan {
 	failure: { name: string; problem: Error; count: number } | null;
 	/** The folder's own marker is newer and will be deleted. The folder stays, but links to it end. */
 	endsLinks: boolean;
+	/** The names that someone else has changed after the actor. */
+	kept: Set<string>;
+	/** The callers that made the last change of a name in the plan. */
+	callers: Set<string>;
+	/** From before the preview. The restore leaves what has changed since. */
+	cursor: string;
 }
 
 export const MOST_EXAMPLES = 100;
@@ -19,12 +25,22 @@ export const MOST_EXAMPLES = 100;
 /** Asks the node what a restore would change. `onProgress` gets the share of the names that it has examined. */
 export async function plan(restore: RestoreRequest, onProgress: (share: number) => void, signal: AbortSignal): Promise<Plan> {
 	const none = () => ({ files: 0, folders: 0 });
-	const found: Plan = { totals: { create: none(), replace: none(), delete: none() }, examples: { create: [], replace: [], delete: [] }, failure: null, endsLinks: false };
+	const found: Plan = {
+		totals: { create: none(), replace: none(), delete: none() },
+		examples: { create: [], replace: [], delete: [] },
+		failure: null,
+		endsLinks: false,
+		kept: new Set(),
+		callers: new Set(),
+		cursor: await api.cursor(signal)
+	};
 	for await (const line of api.restore.preview(restore, signal)) {
 		if (line.type === 'progress') onProgress(line.total > 0 ? line.done / line.total : 0);
+		else if (line.type === 'kept') found.kept.add(line.name);
 		else if (line.type === 'failed') (found.failure ??= { name: line.name, problem: errorOf(line), count: 0 }).count += 1;
 		else if (line.type === 'change' && line.action === 'delete' && line.name === restore.name && isFolder(line.name)) found.endsLinks = true;
 		else if (line.type === 'change') {
+			if (line.by) found.callers.add(line.by);
 			found.totals[line.action][isFolder(line.name) ? 'folders' : 'files'] += 1;
 			if (found.examples[line.action].length < MOST_EXAMPLES) found.examples[line.action].push(line);
 		}

@@ -144,7 +144,8 @@ export class Session {
 		const token = currentToken();
 		const me = await api.access.me();
 		if (token === currentToken()) {
-			this.me = me;
+			// It is asked for every few seconds, and a new object would redraw the page.
+			if (JSON.stringify(me) !== JSON.stringify(this.me)) this.me = me;
 			this.#owner ??= ownerOf(me);
 		}
 		// Who is let in without a token may have one in another tab.

@@ -50,13 +50,17 @@ export class Upload {
 	answer: Answer | null = null;
 	/** Shared by the small files of a large batch. */
 	pages: PageSender | null = null;
+	/** Its name in a folder that was renamed during its request. */
+	movedName: string | null = null;
+	/** When its last attempt ended, by `performance.now()`; null while one runs. */
+	settledAt: number | null = 0;
 	abort = new AbortController();
 	#last = { at: 0, sent: 0 };
 
 	constructor(
 		readonly id: number,
 		readonly file: File,
-		readonly wantedName: string,
+		public wantedName: string,
 		readonly durability: Durability,
 		readonly batch = new Batch()
 	) {
@@ -236,6 +240,28 @@ class Uploads {
 		this.#send(items);
 	}
 
+	/** Sends the uploads into a folder that was renamed after the time `since`, by `performance.now()`. */
+	follow(rename: (name: string) => string, since: number): void {
+		for (const batch of new Set(this.items.map((item) => item.batch))) batch.follow(rename);
+		for (const item of this.items) {
+			const name = item.movedName ?? item.name;
+			const isOlder = item.state === 'done' && item.settledAt !== null && item.settledAt < since;
+			if (isOlder || rename(name) === name) continue;
+			item.movedName = rename(name);
+			item.wantedName = rename(item.wantedName);
+			if (item.settledAt !== null) this.#takeMovedName(item);
+		}
+	}
+
+	#takeMovedName(item: Upload): void {
+		const { name, movedName } = item;
+		if (movedName === null) return;
+		[item.name, item.movedName] = [movedName, null];
+		if (item.state === 'failed') this.retry(item);
+		// This fails if the rename has taken the file along.
+		else if (item.state === 'done') api.move(name, movedName, item.durability, null).catch(() => {});
+	}
+
 	clear(): void {
 		this.items = this.items.filter((u) => !u.ended);
 		this.#show();
@@ -260,7 +286,10 @@ class Uploads {
 			if (item.state !== 'waiting') continue;
 			this.#running += 1;
 			item.state = 'checking';
+			item.settledAt = null;
 			void this.#run(item).finally(() => {
+				item.settledAt = performance.now();
+				this.#takeMovedName(item);
 				this.#running -= 1;
 				this.#pump();
 				this.#soon();

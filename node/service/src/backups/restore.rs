@@ -22,7 +22,7 @@ use kepler_api::{BackupRestoreEvent, BackupSnapshotRestore, SkippedFile};
 use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
 use kepler_backup::restore::{Selection, SnapshotReader, SnapshotSelector};
-use kepler_records::history::thinning::RestorePoint;
+use kepler_records::history::restore_point::RestorePoint;
 use kepler_types::access::CallerId;
 use kepler_types::time::UnixMillis;
 
@@ -198,7 +198,7 @@ impl RestoreRun {
         let now = self.backups.writer.mark_time();
         let is_in_place = reading.snapshot.own && self.request.to.is_none();
         let back_to = if is_in_place { reading.snapshot.time } else { UnixMillis(0) };
-        let point = RestorePoint { by: self.by.clone(), back_to: Some(back_to) };
+        let point = RestorePoint { by: self.by.clone(), back_to: Some(back_to), undone: None };
         for destination in self.selection.destinations() {
             self.backups
                 .history

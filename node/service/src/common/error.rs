@@ -133,6 +133,11 @@ pub enum WriteError {
         /// The head now, if there is one.
         head: Option<Dot>,
     },
+    /// The cursor of a confirmed operation is no longer valid.
+    #[error(
+        "the preview is too old, or the machine that made it is down: look at the files again, then repeat this"
+    )]
+    PreviewGone,
     /// The caller lacks the permission.
     #[error("{0}")]
     Denied(String),

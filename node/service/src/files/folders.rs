@@ -11,6 +11,7 @@ use kepler_api::FolderLine;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
+use kepler_catalog::seen::Seen;
 use kepler_records::folder::begin::{Begin, BeginOutcome};
 use kepler_records::folder::job::{Event, Job};
 use kepler_records::folder::takeover::{Surroundings, Takeover, TakeoverAction};
@@ -30,8 +31,9 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::files::locks::{Locks, SubmittedLocks};
+use crate::files::quotas::Quotas;
 use crate::people::keys::SharedFolders;
-use crate::storage::{Admission, Names, Procedures, Records, Storage};
+use crate::storage::{Admission, FolderMoveLog, Names, Procedures, Records, Storage, Writer};
 use crate::{FolderStream, WriteError, random};
 
 /// How often a node tries to catch up before a job. One attempt may fail because a member is busy.
@@ -45,6 +47,9 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Lines that are buffered for a client.
 const BUFFERED_LINES: usize = 64;
+
+/// The names that are read at a time to report what a delete has kept.
+const KEPT_PAGE: usize = 1_000;
 
 /// How long a partial move is remembered.
 const PARTIAL_MOVE_KEPT: Duration = Duration::from_secs(30 * 86_400);
@@ -60,6 +65,9 @@ pub struct Folders {
     procedures: Arc<Procedures>,
     locks: Arc<Locks>,
     admission: Arc<Admission>,
+    writer: Arc<Writer>,
+    moves: FolderMoveLog,
+    quotas: Quotas,
     /// The jobs that this node is starting or running, by the names of their records.
     running: Mutex<BTreeSet<Name>>,
     takeover: Mutex<Takeover>,
@@ -68,10 +76,21 @@ pub struct Folders {
 /// The client of a job. A job that was taken over has none.
 #[derive(Default)]
 struct Client {
-    by: Option<CallerId>,
     /// A WebDAV client's locks. Its job leaves alone what others have locked.
     submitted: Option<SubmittedLocks>,
+    /// Whether it has confirmed a preview, and is told what stays.
+    has_previewed: bool,
     lines: Option<mpsc::Sender<FolderLine>>,
+}
+
+/// What a client asks of a job, beside its work.
+pub struct JobOptions {
+    /// A WebDAV client's locks.
+    pub submitted: Option<SubmittedLocks>,
+    pub by: Option<CallerId>,
+    pub is_admin_of_target: bool,
+    /// The versions that a preview has shown. Without it, the job touches all that exist when it begins.
+    pub previewed: Option<Seen>,
 }
 
 impl Client {
@@ -98,7 +117,7 @@ impl Drop for RunningJobGuard {
 
 impl Folders {
     pub fn new(storage: &Storage, shared_folders: Arc<SharedFolders>, locks: Arc<Locks>) -> Self {
-        let Storage { handles, names, records, procedures, admission, .. } = storage.clone();
+        let Storage { handles, names, records, procedures, admission, writer, .. } = storage.clone();
         let Handles { me, store, tasks, .. } = handles;
         let running = Mutex::default();
         let takeover = Mutex::new(Takeover::new(me));
@@ -112,6 +131,9 @@ impl Folders {
             procedures,
             locks,
             admission,
+            writer,
+            moves: storage.folder_moves(),
+            quotas: Quotas::new(storage),
             running,
             takeover,
         }
@@ -121,20 +143,28 @@ impl Folders {
     pub async fn change_folder(
         self: &Arc<Self>,
         work: FolderWork,
-        submitted: Option<SubmittedLocks>,
-        by: Option<CallerId>,
-        is_admin_of_target: bool,
+        options: JobOptions,
     ) -> Result<FolderStream, WriteError> {
+        let JobOptions { submitted, by, is_admin_of_target, previewed } = options;
         let left = self.admit(&work, is_admin_of_target).await?;
         let from = work.from().clone();
-        let begin = Begin::new(random::id()?, self.me, work, self.store.catalog().seen().await?);
+        let has_previewed = previewed.is_some();
+        let seen = match previewed {
+            Some(seen) => seen,
+            None => self.store.catalog().seen().await?,
+        };
+        let is_delete = work.to().is_none();
+        let begin = Begin::new(random::id()?, self.me, work, seen, by);
         let running = self.mark_running(begin.name());
         let mut begun = self.procedures.run(begin.attempt(), None).await.map_err(|error| match left {
             Some(left) if error.kind() != ErrorKind::Unknown => error.unfinished(left),
             _ => error,
         })?;
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
-        let mut client = Client { by, submitted, lines: Some(sender) };
+        let mut client = Client { submitted, has_previewed, lines: Some(sender) };
+        if has_previewed && is_delete {
+            client.send(FolderLine::Started { at: self.writer.mark_time() }).await;
+        }
         self.tasks.spawn(async move {
             let this = &running.folders;
             loop {
@@ -254,13 +284,21 @@ impl Folders {
     }
 
     async fn drive(&self, job: &mut Job, client: &mut Client) -> Result<(), WriteError> {
+        let total = self.store.catalog().count(job.work().from().as_str()).await?;
+        let mut move_key = None;
         if let FolderWork::Move { from, to, .. } = job.work().clone() {
+            // A resumed job has its record already.
+            if total > 0 && client.lines.is_some() {
+                let added = self.moves.add(from.clone(), to.clone(), job.seen().clone()).boxed().await;
+                move_key = added
+                    .inspect_err(|error| warn!(%error, %from, "the trash stays under the old name"))
+                    .ok();
+            }
             // Before the first file moves, so that no member's sync sees the folder being emptied.
             let seen = job.seen().clone();
             self.shared_folders.follow_move(&from, &to, |marker| seen.contains(marker)).boxed().await?;
         }
-        let total = self.store.catalog().count(job.work().from().as_str()).await?;
-        let by = client.by.clone();
+        let by = job.by().cloned();
         let submitted = client.submitted.clone();
         let mut calls = FuturesUnordered::new();
         let mut reported_at = Instant::now();
@@ -281,7 +319,16 @@ impl Folders {
                         FolderLine::Failed { name, problem, code: code.map(str::to_owned) }
                     }
                     Event::Finished { done, mut failed } => {
-                        if let Some(failure) = self.finish(job.work().clone()).boxed().await {
+                        let seen = job.seen().clone();
+                        if let Some(key) = move_key.take_if(|_| failed > 0) {
+                            self.moves.remove(&key).boxed().await?;
+                        }
+                        if let FolderWork::Delete(folder) = job.work().clone()
+                            && client.has_previewed
+                        {
+                            self.report_kept(&folder, &seen, client).boxed().await?;
+                        }
+                        if let Some(failure) = self.finish(job.work().clone(), &seen).boxed().await {
                             failed += 1;
                             client.send(failure).await;
                         }
@@ -293,12 +340,33 @@ impl Folders {
         }
     }
 
-    /// Brings the shared folders up to date after a job, and returns the line that reports a failure.
-    async fn finish(&self, work: FolderWork) -> Option<FolderLine> {
+    /// Names the files in a deleted folder that the job was not to touch.
+    async fn report_kept(&self, folder: &Name, seen: &Seen, client: &mut Client) -> Result<(), WriteError> {
+        let mut after = None;
+        loop {
+            let page = self.store.catalog().list(folder.to_string(), None, after, KEPT_PAGE).await?;
+            for head in page.files.into_iter().map(|listed| listed.head) {
+                if !head.name.is_folder() && !seen.contains(&head.dot) {
+                    client.send(FolderLine::Kept { name: head.name }).await;
+                }
+            }
+            after = page.next;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Brings shared folders and quotas up to date after a job, and returns the line that reports a failure.
+    async fn finish(&self, work: FolderWork, seen: &Seen) -> Option<FolderLine> {
         self.shared_folders.forget_folders();
         let FolderWork::Move { from, to, .. } = work else { return None };
-        let error = self.shared_folders.move_quotas(&from, &to).await.err()?;
-        warn!(%error, %from, %to, "could not move the quota of a shared folder");
+        let moving = async {
+            self.shared_folders.move_quotas(&from, &to).await?;
+            self.quotas.follow_move(&from, &to, seen).await
+        };
+        let error = moving.await.err()?;
+        warn!(%error, %from, %to, "could not move the quota of a folder");
         let problem = format!("its quota may not have moved: {error}");
         Some(FolderLine::Failed { name: from, problem, code: None })
     }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_catalog::seen::Seen;
+use kepler_records::folder::move_quota;
 use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::quota::{Quota, QuotaLimit};
 use kepler_types::record;
+use kepler_types::version::Dot;
 use tracing::{debug, warn};
 
 use crate::storage::{Names, Procedures, Records, Storage};
@@ -15,6 +18,9 @@ use crate::{ReadError, WriteError};
 
 /// How long a request waits for the usage of a folder to be counted.
 const COUNTED_WITHIN: Duration = Duration::from_secs(5);
+
+/// The names that are read at a time.
+const PAGE: usize = 1_000;
 
 /// The quota settings.
 pub struct Quotas {
@@ -45,6 +51,37 @@ impl Quotas {
         }
         self.refresh_briefly().await;
         Ok(())
+    }
+
+    /// Moves the quotas in a folder that has moved from `from` to `to`. One stays if its folder has left files behind, or was
+    /// merged into another, which it must not limit. `seen` has the writes before the move.
+    pub async fn follow_move(&self, from: &Name, to: &Name, seen: &Seen) -> Result<(), WriteError> {
+        for quota in self.records.scan_prefix::<QuotaLimit>(from.as_str()).await?.records {
+            let target: Name = format!("{to}{}", &quota.key.as_str()[from.as_str().len()..]).parse()?;
+            let is_older = |dot: &Dot| seen.contains(dot);
+            if self.has_file(&target, |_| true).await?
+                && !self.has_file(&quota.key, is_older).await?
+                && !self.has_file(&target, is_older).await?
+            {
+                self.procedures.run(move_quota(quota.key, target), None).await?;
+                self.refresh_briefly().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_file(&self, folder: &Name, is_meant: impl Fn(&Dot) -> bool) -> Result<bool, ReadError> {
+        let mut after = None;
+        loop {
+            let page = self.store.catalog().list(folder.to_string(), None, after, PAGE).await?;
+            if page.files.iter().any(|listed| is_meant(&listed.head.dot)) {
+                return Ok(true);
+            }
+            after = page.next;
+            if after.is_none() {
+                return Ok(false);
+            }
+        }
     }
 
     /// Refreshes for up to [`COUNTED_WITHIN`], and leaves the rest to the background task.

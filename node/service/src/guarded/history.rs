@@ -5,19 +5,24 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::Consistency;
-use kepler_catalog::history::{PastVersion, Position};
+use kepler_catalog::history::{PastVersion, Position, Why};
 use kepler_records::history::Folder;
 use kepler_records::history::as_of::{Doubt, State};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
+use kepler_records::previewed::PreviewedWrites;
 use kepler_records::sharing::history_access::HistoryAccess;
-use kepler_types::access::Right;
+use kepler_types::access::{CallerId, Right};
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
+use kepler_types::record::StoredRecord;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 
 use super::{GuardedServices, listing};
-use crate::history::reader::Moment;
+use crate::history::Preview;
+use crate::history::reader::{Moment, describe};
+use crate::history::restore::RestoreContext;
+use crate::history::trash::{Trash, TrashedFile};
 use crate::storage::Freshness;
 use crate::{
     ContentPiece, HistoryError, ListQuery, MissingResource, OpenFile, Page, ReadError, Restore,
@@ -163,6 +168,8 @@ impl GuardedServices {
     ) -> Result<api::Versions, HistoryError> {
         self.check_read(name)?;
         let consistency = self.enter_history(name.as_str()).await?;
+        let stored = self.name_before_move(name, None).boxed().await?;
+        let name = stored.as_ref().unwrap_or(name);
         let reader = &self.services.history_reader;
         let access = self.history_access().await?;
         let trail = match follow {
@@ -193,10 +200,12 @@ impl GuardedServices {
         let reader = &self.services.history_reader;
         let is_sure = consistency == Consistency::Majority;
         let moment = self.resolve(name.as_str(), as_of, consistency).await?;
-        let State { version, doubt } = reader.state_at(name, &moment).await?;
+        let former = reader.former_prefixes(name.as_str(), &moment).boxed().await?.pop();
+        let stored = former.and_then(|former| former.stored.parse::<Name>().ok());
+        let State { version, doubt } = reader.state_at(stored.as_ref().unwrap_or(name), &moment).await?;
         match version {
             Some(version) => {
-                let mut file = self.services.files.open(name, Some(version.dot)).await?;
+                let mut file = self.services.files.open(&version.name, Some(version.dot)).await?;
                 file.consistency = if is_sure { file.consistency } else { consistency };
                 self.confirm_read(Some(&file.version), file.consistency).await?;
                 Ok((self.file_while_permitted(file), doubt))
@@ -282,12 +291,75 @@ impl GuardedServices {
         if !reader.is_on().await? {
             return Err(HistoryError::Off);
         }
-        let access = &self.history_access().await?;
-        let list = |part| async move { Ok((reader.trash(part, access).await?, consistency)) };
+        let access = self.history_access().await?;
+        let moves = Arc::new(self.services.folder_moves.all().await?);
+        let trash = &Trash::new(reader.clone(), &query.prefix, moves, access.clone());
+        let list = |part| async move { Ok((trash.page(part).boxed().await?, consistency)) };
         let (page, _) =
             listing::list(&access.with_former_names(), query, list, |deleted| &deleted.name, |_| false)
                 .await?;
-        Ok((api::Trash { files: page.files, prefixes: page.prefixes, next: page.next }, consistency))
+        let files = page.files.into_iter().filter_map(|TrashedFile { name, mut last }| {
+            // The caller must not learn where a file was moved.
+            last.ends.iter_mut().for_each(|end| end.why = Why::Deleted);
+            Some(api::HistoryVersion { name, ..describe(last, false)? })
+        });
+        Ok((api::Trash { files: files.collect(), prefixes: page.prefixes, next: page.next }, consistency))
+    }
+
+    /// The name under which history stores a version of `name`, if its folder was renamed after it. Without a version, the
+    /// same for a name that has none of its own, and is in the trash.
+    pub(super) async fn name_before_move(
+        &self,
+        name: &Name,
+        version: Option<Dot>,
+    ) -> Result<Option<Name>, ReadError> {
+        if !self.caller.sees_history() || !self.caller.may(Right::Read, name) {
+            return Ok(None);
+        }
+        let Services { past, folder_moves, history_reader, .. } = &*self.services;
+        let moves = Arc::new(folder_moves.all().await?);
+        if moves.former_prefixes(name.as_str()).is_empty() {
+            return Ok(None);
+        }
+        let access = self.history_access().await?;
+        let found = match version {
+            Some(dot) => {
+                let is_of_name = |past: &PastVersion| moves.present_name(past).as_ref() == Some(name);
+                past.by_dot(dot).await?.filter(|past| is_of_name(past) && access.sees(past))
+            }
+            None => {
+                // A file sorts first among the names that begin with its own.
+                let first = ListQuery { prefix: name.to_string(), delimiter: None, after: None, limit: 1 };
+                let trash = Trash::new(history_reader.clone(), name.as_str(), moves, access);
+                trash.page(first).await?.files.pop().filter(|file| file.name == *name).map(|file| file.last)
+            }
+        };
+        Ok(found.map(|past| past.version.name).filter(|stored| stored != name))
+    }
+
+    /// The folders that were renamed just now, as far as the caller knows both their names.
+    pub async fn recent_folder_moves(&self) -> Result<api::RecentFolderMoves, HistoryError> {
+        self.check_history()?;
+        let recent = self.services.folder_moves.recent().await?;
+        let mut list = api::RecentFolderMoves::default();
+        if recent.is_empty() {
+            return Ok(list);
+        }
+        let access = self.history_access().await?;
+        for StoredRecord { key, value: one, .. } in recent {
+            let parts = match self.caller.may_all(Right::Read, one.to.as_str()) {
+                true => vec![one.to.as_str()],
+                false => self.caller.reads_below(one.to.as_str()),
+            };
+            for part in parts {
+                if let (Ok(to), Some(Ok(from))) = (part.parse(), one.old_name(part).map(|from| from.parse()))
+                    && (access.reads(&from) || access.had(&from, one.at, one.at))
+                {
+                    list.moves.push(api::RecentFolderMove { id: key.clone(), from, to });
+                }
+            }
+        }
+        Ok(list)
     }
 
     /// The mass deletions in the folders of which the caller sees all files and their history.
@@ -382,6 +454,7 @@ impl GuardedServices {
         self.check_not_revoked().await.map_err(WriteError::from)?;
         self.check_history()?;
         let access = self.history_access().await?;
+        let prefix = restore.subject.prefix().to_owned();
         // The trash of a folder that was moved or deleted is under a name that the caller no longer has.
         let successor = match &restore.subject {
             _ if restore.as_of.is_some() => None,
@@ -419,11 +492,51 @@ impl GuardedServices {
                 }
             }
         }
-        let started = self.services.restorer.restore(restore, access, self.by.clone()).await;
+        let preview = match restore.unchanged_since {
+            Some(cursor) => self.previewed(&prefix, cursor).await?,
+            // It needs a majority: a node that lacks a past version would take its file for a new one.
+            None => Preview {
+                writes: PreviewedWrites::new(self.services.past.seen().await?),
+                moves: self.services.folder_moves.all().await?,
+            },
+        };
+        let stored_name = match &restore.subject {
+            Subject::File(name, version) => self.name_before_move(name, *version).boxed().await?,
+            Subject::Folder(..) => None,
+        };
+        let actor_keys = match &restore.actor {
+            Some(actor) => Some(self.keys_of_actor(&actor.name).boxed().await?),
+            None => None,
+        };
+        let context = RestoreContext { access, by: self.by.clone(), preview, stored_name, actor_keys };
+        let started = self.services.restorer.restore(restore, context).boxed().await;
         started.map_err(|error| match error {
             HistoryError::Write(error) => self.redact_error(error).into(),
             error => error,
         })
+    }
+
+    /// The keys that a client means by a user's name, a key's name, or ids.
+    async fn keys_of_actor(&self, text: &str) -> Result<Vec<CallerId>, HistoryError> {
+        if let Ok(ids) = text.split(',').map(|id| id.trim().parse()).collect() {
+            return Ok(ids);
+        }
+        let keys = &self.services.keys;
+        if let Ok(name) = text.parse()
+            && let Some(user) = keys.users.id_of(&name).await?
+        {
+            return Ok(keys.key_records.all_ids_of(&user).await?.into_iter().map(CallerId::Key).collect());
+        }
+        let text: String = text.chars().take(100).collect();
+        match &keys.key_records.ids_named(&text).await?[..] {
+            [only] => Ok(vec![CallerId::Key(only.clone())]),
+            [] => Err(HistoryError::Nothing(format!(
+                "there is no user or key {text:?}: `kepler log FILE` shows who changed a file"
+            ))),
+            _ => Err(HistoryError::Ambiguous(format!(
+                "several keys have the name {text:?}: give the id of one, which `kepler log FILE --json` shows"
+            ))),
+        }
     }
 }
 

@@ -1,15 +1,19 @@
 //! The permissions for destroying history. An admin of a folder may. A user may destroy their own, on a device where they
 //! have just typed their password, so that a stolen key cannot.
 
+use std::sync::Arc;
+
 use futures::FutureExt as _;
-use kepler_records::history::purge::{OwnHistory, Request, Scope, Target};
+use kepler_records::history::purge::{Bounds, OwnHistory, Request, Scope, Target};
 use kepler_records::history::snapshot::SnapshotId;
 use kepler_types::access::{KeyId, Right};
 
 use super::GuardedServices;
 use crate::common::error::RevokedKeyError;
-use crate::history::purges::writable_parts;
-use crate::{FolderStream, PasswordError, WriteError};
+use crate::history::Preview;
+use crate::history::purges::{PurgeView, writable_parts};
+use crate::history::trash::Trash;
+use crate::{ChangeCursor, FolderStream, PasswordError, WriteError};
 
 impl GuardedServices {
     /// Checks the password of the caller's user, after which this device may destroy their own history for a while.
@@ -43,18 +47,60 @@ impl GuardedServices {
 
     /// Destroys versions for good. The purge of a folder goes on while its stream is read, and can be repeated.
     pub async fn purge(&self, request: Request) -> Result<FolderStream, WriteError> {
+        self.purge_unchanged(request, None).await
+    }
+
+    /// The same. Names that have changed after a position of the change feed stay.
+    pub async fn purge_unchanged(
+        &self,
+        mut request: Request,
+        since: Option<ChangeCursor>,
+    ) -> Result<FolderStream, WriteError> {
         self.check_not_revoked().await?;
+        let (stored, prefix) = match &request.target {
+            Target::Name(name) => (self.name_before_move(name, None).boxed().await?, name.as_str()),
+            Target::Version(name, dot) => {
+                (self.name_before_move(name, Some(*dot)).boxed().await?, name.as_str())
+            }
+            Target::Folder(folder) => (None, folder.as_str()),
+        };
+        let prefix = prefix.to_owned();
+        if let (Target::Name(name) | Target::Version(name, _), Some(stored)) = (&mut request.target, stored) {
+            *name = stored;
+            request.scope = if request.scope == Scope::All { Scope::History } else { request.scope };
+        }
         let is_admin = match &request.target {
             Target::Name(name) | Target::Version(name, _) => self.caller.may(Right::Admin, name),
             Target::Folder(folder) => self.caller.may_all(Right::Admin, folder.as_str()),
         };
+        let mut bounds = Bounds::default();
         if !is_admin {
-            return self.purge_own(request).boxed().await;
+            let (own_request, own) = self.limit_to_own(request).boxed().await?;
+            request = own_request;
+            bounds.own = Some(own);
         }
-        self.services.history.purges.start(request, self.caller.clone(), None).await
+        let moves = Arc::new(match since {
+            Some(cursor) => {
+                let Preview { writes, moves } = self.previewed(&prefix, cursor).await?;
+                bounds.previewed = Some(Arc::new(writes));
+                moves
+            }
+            None => {
+                self.services.past.sync().await?;
+                self.services.folder_moves.all().await?
+            }
+        });
+        let access = self.history_access().await?;
+        let trash = Trash::new(self.services.history_reader.clone(), &prefix, moves.clone(), access.clone());
+        let view = PurgeView { trash, moves, access };
+        self.services.history.purges.start(request, self.caller.clone(), bounds, view).await
     }
 
-    async fn purge_own(&self, Request { target, scope, .. }: Request) -> Result<FolderStream, WriteError> {
+    /// Checks the request of a user who is no admin of its target.
+    async fn limit_to_own(
+        &self,
+        Request { target, scope, .. }: Request,
+    ) -> Result<(Request, OwnHistory), WriteError> {
         let is_device = self.device_owner().await?.is_some();
         match &target {
             Target::Name(name) | Target::Version(name, _)
@@ -78,8 +124,7 @@ impl GuardedServices {
         self.check_password_typed().await?;
         let person = self.person().await?.ok_or(RevokedKeyError)?;
         let own = OwnHistory::new(person, self.history_access().await?);
-        let request = Request { target, scope, bypass: false };
-        self.services.history.purges.start(request, self.caller.clone(), Some(own)).await
+        Ok((Request { target, scope, bypass: false }, own))
     }
 
     /// If `folder` is in the caller's home, the users who neither own it nor are its admins. Their snapshots of it count

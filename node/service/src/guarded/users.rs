@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::sharing::person::{DeletedFolders, Person, folders_of, rights_on};
+use kepler_records::sharing::person::{DeletedFolders, Person, apply_edit, folders_of, rights_on};
 use kepler_types::access::{Grant, Right, User, UserName};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
@@ -39,11 +39,19 @@ impl GuardedServices {
     pub async fn change_user(
         &self,
         name: &UserName,
-        change: api::UserChange,
+        mut change: api::UserChange,
         deleted: DeletedFolders,
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
         let before = self.services.keys.accounts.bound_person(name).boxed().await?;
+        if let (Some(edited), Some(shown)) = (&change.grants, &change.grants_before) {
+            let conflict = |on| {
+                AdminError::Conflict(format!(
+                    "someone has just changed the access of {name} to /{on}, so nothing was changed: check it again"
+                ))
+            };
+            change.grants = Some(apply_edit(&before.user.grants, shown, edited).map_err(conflict)?);
+        }
         let whole_store = Grant { right: Right::Admin, on: String::new() };
         if change.grants.as_ref().is_some_and(|grants| !grants.contains(&whole_store)) {
             self.services.keys.accounts.check_not_last_admin(name, &self.caller.id).boxed().await?;

@@ -13,9 +13,9 @@ use kepler_api::{Durability, MassDeletion};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_records::history::mass_deletion::{
-    CallerDeletions, ChangedFile, Exemptions, LossTally, MutedCaller, describe_caller,
+    CallerDeletions, ChangedFile, Exemptions, LossTally, MutedCaller, Restores, describe_caller,
 };
-use kepler_records::history::thinning::RestorePoint;
+use kepler_records::history::restore_point::RestorePoint;
 use kepler_types::access::{CallerId, Key};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -92,10 +92,14 @@ impl MassDeletions {
                 record.merge(&unsaved);
             }
         }
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        let restores = self.restores().await?;
         let mut listed = Vec::new();
         for (caller, record) in all.into_values() {
             if !self.is_muted(&caller).await? {
-                listed.extend(record.list(&caller, wall_clock(), &is_visible));
+                listed.extend(record.list(&caller, wall_clock(), &restores, &is_visible));
             }
         }
         listed.sort_by_key(|deletion| Reverse(deletion.began_at));
@@ -156,11 +160,14 @@ impl MassDeletions {
     async fn exemptions(&self, log_began: UnixMillis) -> Result<Exemptions, ReadError> {
         // A restore's writes may have arrived before its restore point, and a deletion before its key's mute.
         self.storage.names.catch_up().await?;
-        let points = self.storage.records.scan::<RestorePoint>().await?.records;
-        let points = points.into_iter().map(|stored| (stored.key, stored.value));
         // The log may have begun under a wrong clock.
         let since = if log_began <= wall_clock() { log_began } else { UnixMillis(0) };
-        Ok(Exemptions::new(self.history.policies.all().await?, points, since))
+        Ok(Exemptions::new(self.history.policies.all().await?, self.restores().await?, since))
+    }
+
+    async fn restores(&self) -> Result<Restores, ReadError> {
+        let points = self.storage.records.scan::<RestorePoint>().await?.records;
+        Ok(Restores::new(points.into_iter().map(|stored| (stored.key, stored.value))))
     }
 
     /// A caller's record with all that this node knows. An unreadable one must not hide a new deletion.

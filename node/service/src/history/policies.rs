@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::history::policy::{Effective, Keep, Policies};
-use kepler_records::history::thinning::{RestorePoint, RestorePointKey, restore_point_lifetime};
+use kepler_records::history::restore_point::{RestorePoint, RestorePointKey, restore_point_lifetime};
 use kepler_records::history::{Folder, policy};
 use kepler_types::time::UnixMillis;
 use tracing::info;

@@ -2,24 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{FutureExt as _, stream};
 use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
-use kepler_records::history::purge::{OwnHistory, PurgeResult, Request, Scope, Target};
+use kepler_records::history::folder_moves::FolderMoves;
+use kepler_records::history::purge::{Bounds, PurgeResult, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
 use kepler_records::procedure::{CallError as _, Failure};
+use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_types::access::{Caller, Right};
 use kepler_types::name::Name;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::reader::trash_of;
+use super::trash::Trash;
 use crate::storage::{Runner, Storage};
-use crate::{FolderStream, ListQuery, MissingResource, Select, WriteError};
+use crate::{FolderStream, ListQuery, MissingResource, ReadError, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.
 const PAGE: usize = 512;
@@ -31,15 +34,16 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 pub struct Purges(pub(super) Storage);
 
 impl Purges {
-    /// Starts a purge, of a user's `own` history if that is given. That of a folder goes on only while the stream is read.
-    pub async fn start(
+    /// Starts a purge. That of a folder goes on only while the stream is read.
+    pub(crate) async fn start(
         &self,
         request: Request,
         caller: Caller,
-        own: Option<OwnHistory>,
+        bounds: Bounds,
+        view: PurgeView,
     ) -> Result<FolderStream, WriteError> {
         info!(?request, caller = %caller.id, "a purge was requested");
-        let purge = Purge { base: self.0.clone(), request, caller, own };
+        let purge = Purge { base: self.0.clone(), request, caller, bounds, view };
         let (name, missing) = match &purge.request.target {
             Target::Name(name) => (name.clone(), MissingResource::from(name)),
             Target::Version(name, version) => {
@@ -58,7 +62,23 @@ struct Purge {
     base: Storage,
     request: Request,
     caller: Caller,
-    own: Option<OwnHistory>,
+    bounds: Bounds,
+    view: PurgeView,
+}
+
+/// The history that the caller of a purge sees.
+pub(crate) struct PurgeView {
+    pub trash: Trash,
+    pub moves: Arc<FolderMoves>,
+    pub access: Arc<HistoryAccess>,
+}
+
+/// The names that one pass of a folder's purge reads.
+enum Pass {
+    /// Those with this prefix.
+    Present(String),
+    /// Those under an old name of the folder, or of one in it.
+    Former(String),
 }
 
 /// How far the purge of a folder is.
@@ -79,32 +99,49 @@ impl Progress {
 }
 
 impl Purge {
-    async fn names(&self, names: Vec<Name>) -> Result<BTreeMap<Name, PurgeResult>, WriteError> {
-        let procedure =
-            purge::purge_within(self.request.clone(), names, self.caller.clone(), self.own.clone());
+    async fn names(&self, names: Vec<Name>, pass: &Pass) -> Result<BTreeMap<Name, PurgeResult>, WriteError> {
+        let mut request = self.request.clone();
+        let mut bounds = self.bounds.clone();
+        if let Pass::Former(_) = pass {
+            request.scope = Scope::History;
+            bounds.moved_in = Some(self.view.moves.clone());
+            // Those moves are older than the preview, and so are the versions that they have brought.
+            bounds.previewed = None;
+        }
+        let procedure = purge::purge_within(request, names, self.caller.clone(), bounds);
         self.base.procedures.run(procedure, Some(self.caller.id.clone())).await
+    }
+
+    /// Permissions are checked on the name under which history stores a version.
+    fn may_purge(&self, name: &Name) -> bool {
+        self.caller.may(if self.bounds.own.is_some() { Right::Write } else { Right::Admin }, name)
     }
 
     /// Purges one name. A refusal is an error, unless it comes after many versions were marked and reported.
     async fn file(self, name: Name, missing: MissingResource) -> Result<FolderStream, WriteError> {
         let base = self.base.clone();
         let (sender, mut progress) = watch::channel((0, 0));
-        let procedure = purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.own);
+        let procedure =
+            purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.bounds);
         let purging = async move {
             let runner = Runner { by: Some(self.caller.id), progress: Some(&sender), ..Runner::default() };
             let purged = self.base.procedures.run_as(procedure, runner).await?;
-            match purged.into_values().next().unwrap_or(Ok(0))? {
-                0 => Err(WriteError::NotFound(missing)),
-                _ => {
+            match purged.into_values().next().unwrap_or(Ok(0)) {
+                Err(Failure::Changed(name)) => {
+                    Ok(vec![FolderLine::Kept { name }, FolderLine::Total { done: 0, failed: 0 }])
+                }
+                Err(failure) => Err(failure.into()),
+                Ok(0) => Err(WriteError::NotFound(missing)),
+                Ok(_) => {
                     self.base.admission.count_history().await;
-                    Ok(FolderLine::Total { done: 1, failed: 0 })
+                    Ok(vec![FolderLine::Total { done: 1, failed: 0 }])
                 }
             }
         };
         let mut purging = purging.boxed();
         let many = base.limits.purged_quietly;
         tokio::select! {
-            purged = &mut purging => return Ok(Box::pin(stream::iter([purged?]))),
+            purged = &mut purging => return Ok(Box::pin(stream::iter(purged?))),
             true = progress.wait_for(|(done, _)| *done > many).map(|found| found.is_ok()) => {}
         }
         Ok(in_background(&base, move |lines| async move {
@@ -114,13 +151,13 @@ impl Purge {
             };
             _ = lines.try_send(line());
             let last = match with_progress(purging, &lines, line).await {
-                Ok(total) => total,
-                Err(error) => {
-                    lines.send(failed_line(name, &error)).await.ok()?;
-                    FolderLine::Total { done: 0, failed: 1 }
-                }
+                Ok(last) => last,
+                Err(error) => vec![failed_line(name, &error), FolderLine::Total { done: 0, failed: 1 }],
             };
-            lines.send(last).await.ok()
+            for line in last {
+                lines.send(line).await.ok()?;
+            }
+            Some(())
         }))
     }
 
@@ -133,11 +170,19 @@ impl Purge {
         for folder in &folders {
             total += self.base.past.count_names(folder.as_str(), self.request.scope == Scope::Trash).await?;
         }
+        let mut passes: Vec<Pass> =
+            folders.iter().map(|part| Pass::Present(part.as_str().to_owned())).collect();
+        // The trash includes the old names already.
+        if self.request.scope != Scope::Trash {
+            let former = folders.iter().flat_map(|part| self.view.moves.former_prefixes(part.as_str()));
+            let outside = former.filter(|former| !folder.contains(&former.stored));
+            passes.extend(outside.map(|former| Pass::Former(former.stored)));
+        }
         let base = self.base.clone();
         Ok(in_background(&base, move |lines| async move {
             let mut progress = Progress { total, ..Progress::default() };
-            for folder in &folders {
-                self.report_pages(folder, &mut progress, &lines).await?;
+            for pass in &passes {
+                self.report_pages(pass, &mut progress, &lines).await?;
             }
             self.base.admission.count_history().await;
             lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }).await.ok()
@@ -147,7 +192,7 @@ impl Purge {
     /// Purges page after page while the client listens. Lines that end without a total tell it to repeat the request.
     async fn report_pages(
         &self,
-        folder: &Folder,
+        pass: &Pass,
         progress: &mut Progress,
         sender: &mpsc::Sender<FolderLine>,
     ) -> Option<()> {
@@ -155,9 +200,9 @@ impl Purge {
             let mut lines = Vec::new();
             let before = progress.line();
             let result =
-                with_progress(self.page(folder, progress, &mut lines), sender, || before.clone()).await;
+                with_progress(self.page(pass, progress, &mut lines), sender, || before.clone()).await;
             if let Err(error) = &result {
-                warn!(%error, %folder, "a purge was interrupted");
+                warn!(%error, target = ?self.request.target, "a purge was interrupted");
             }
             for line in lines {
                 sender.send(line).await.ok()?;
@@ -169,23 +214,45 @@ impl Purge {
         }
     }
 
+    /// The stored names of a pass after `after`, and the `after` of the next page.
+    async fn list(
+        &self,
+        pass: &Pass,
+        after: Option<String>,
+    ) -> Result<(Vec<Name>, Option<String>), ReadError> {
+        let (Pass::Present(prefix) | Pass::Former(prefix)) = pass;
+        let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
+        let select = match (pass, self.request.scope) {
+            (_, Scope::Trash) => {
+                let page = self.view.trash.page(query).boxed().await?;
+                return Ok((page.files.into_iter().map(|file| file.last.version.name).collect(), page.next));
+            }
+            (Pass::Present(_), Scope::All) => Select::All,
+            (Pass::Present(_), Scope::History) | (Pass::Former(_), _) => Select::WithPast,
+        };
+        let mut page = self.base.past.list(query, select).await?;
+        if let Pass::Former(_) = pass {
+            page.names.retain(|history| history.past.iter().any(|past| self.view.access.sees(past)));
+        }
+        Ok((page.names.into_iter().map(|history| history.name).collect(), page.next))
+    }
+
     async fn page(
         &self,
-        folder: &Folder,
+        pass: &Pass,
         progress: &mut Progress,
         lines: &mut Vec<FolderLine>,
     ) -> Result<(), WriteError> {
-        let select = match self.request.scope {
-            Scope::All => Select::All,
-            Scope::History => Select::WithPast,
-            Scope::Trash => self.own.as_ref().map_or(Select::Deleted, |own| trash_of(&own.access)),
-        };
-        let prefix = folder.as_str().to_owned();
-        let after = progress.after.take();
-        let page =
-            self.base.past.list(ListQuery { prefix, delimiter: None, after, limit: PAGE }, select).await?;
-        let names: Vec<Name> = page.names.into_iter().map(|history| history.name).collect();
-        let batches: Vec<_> = names.chunks(BATCH).map(|batch| self.names(batch.to_vec())).collect();
+        let (names, next) = self.list(pass, progress.after.take()).await?;
+        let (names, denied): (Vec<Name>, Vec<Name>) =
+            names.into_iter().partition(|name| self.may_purge(name));
+        for name in denied {
+            let why =
+                "it is from before its folder was renamed, and you may not purge it there: ask an admin";
+            progress.failed += 1;
+            lines.push(failed_line(name, &WriteError::Denied(why.to_owned())));
+        }
+        let batches: Vec<_> = names.chunks(BATCH).map(|batch| self.names(batch.to_vec(), pass)).collect();
         let mut outcome = Ok(());
         for (results, batch) in join_all(batches).await.into_iter().zip(names.chunks(BATCH)) {
             // Each batch says what it has left.
@@ -196,9 +263,11 @@ impl Purge {
             });
             for (name, purged) in results {
                 match purged {
-                    // The name has only history that the user does not see.
-                    Ok(0) if self.own.is_some() => {}
+                    // The name has only history that the user does not see, or that is another folder's.
+                    Ok(0) => {}
                     Ok(_) => progress.done += 1,
+                    Err(Failure::Changed(name)) if name.is_folder() => {}
+                    Err(Failure::Changed(name)) => lines.push(FolderLine::Kept { name }),
                     Err(failure) => {
                         progress.failed += 1;
                         let problem = failure.to_string();
@@ -208,7 +277,7 @@ impl Purge {
                 }
             }
         }
-        (progress.after, progress.examined) = (page.next, progress.examined + names.len() as u64);
+        (progress.after, progress.examined) = (next, progress.examined + names.len() as u64);
         outcome
     }
 }

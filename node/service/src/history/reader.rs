@@ -13,7 +13,8 @@ use kepler_api::AsOf;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::{End, PastVersion, Position, Why};
-use kepler_records::history::as_of::{Doubt, Point, Reach, State, Usage};
+use kepler_records::history::as_of::{Arrivals, Doubt, Point, Reach, State, Usage};
+use kepler_records::history::folder_moves::FormerPrefix;
 use kepler_records::history::object_version::without_label;
 use kepler_records::history::policy::Policies;
 use kepler_records::history::timeline::MAX_PAST_VERSIONS;
@@ -28,7 +29,7 @@ use kepler_types::version::{Version, head};
 use tokio::sync::Semaphore;
 
 use super::History;
-use crate::storage::Past;
+use crate::storage::{FolderMoveLog, Past, Storage};
 use crate::{Limits, ListQuery, LiveName, Page, ReadError, WriteError};
 
 /// How far a client's clock may be ahead when it means the present.
@@ -86,6 +87,9 @@ pub enum HistoryError {
     /// History has nothing that matches; the text says what was looked for.
     #[error("{0}")]
     Nothing(String),
+    /// The request could mean several things; the text says which.
+    #[error("{0}")]
+    Ambiguous(String),
     /// The answer would be too large.
     #[error("more than {0} folders have history: ask for a smaller depth")]
     TooManyFolders(usize),
@@ -117,14 +121,14 @@ impl Moment {
 }
 
 /// An item of a scan.
-enum Entry {
+pub(super) enum Entry {
     Name(NameHistory),
     /// A common prefix of names.
     Folded(String),
 }
 
 impl Entry {
-    fn key(&self) -> &str {
+    pub fn key(&self) -> &str {
         match self {
             Self::Name(history) => history.name.as_str(),
             Self::Folded(prefix) => prefix,
@@ -143,13 +147,21 @@ enum FolderProbe {
 pub struct HistoryReader {
     past: Arc<Past>,
     history: Arc<History>,
+    moves: FolderMoveLog,
     limits: Limits,
     summing: Semaphore,
 }
 
 impl HistoryReader {
-    pub const fn new(past: Arc<Past>, history: Arc<History>, limits: Limits) -> Self {
-        Self { past, history, limits, summing: Semaphore::const_new(SUMS_AT_ONCE) }
+    pub fn new(storage: &Storage, history: Arc<History>) -> Self {
+        let summing = Semaphore::new(SUMS_AT_ONCE);
+        Self {
+            past: storage.past.clone(),
+            history,
+            moves: storage.folder_moves(),
+            limits: storage.limits,
+            summing,
+        }
     }
 
     /// Catches up with the other members.
@@ -245,6 +257,8 @@ impl HistoryReader {
             history.past = self.recently_replaced(&history).await?;
         }
         let found = history.past.len();
+        let mut is_visible = history.past.iter().map(|past| access.sees(past));
+        history.learned_at.retain(|_| is_visible.next().unwrap_or(false));
         history.past.retain(|past| access.sees(past));
         // What is older than a hidden version is hidden too.
         history.more &= history.past.len() == found;
@@ -252,6 +266,33 @@ impl HistoryReader {
             history.live.clear();
         }
         Ok(history)
+    }
+
+    /// The live versions of a name and its newest past version, whoever asks.
+    pub(super) async fn newest(&self, name: &Name) -> Result<NameHistory, ReadError> {
+        self.past.of_name(name, Select::All, None, 1).await
+    }
+
+    /// The prefixes that the names with `prefix` have had since `moment`, newest first. There are none if `prefix` had names
+    /// of its own then, or if the caller may not see the folder of that time.
+    pub async fn former_prefixes(
+        &self,
+        prefix: &str,
+        moment: &Moment,
+    ) -> Result<Vec<FormerPrefix>, ReadError> {
+        let Moment { as_of: AsOf { time, .. }, access, .. } = moment;
+        let moves = self.moves.all().await?;
+        let found = moves.prefixes_since(prefix, *time);
+        let (Some((_, last_move)), Some((oldest, _))) = (found.first(), found.last()) else {
+            return Ok(Vec::new());
+        };
+        let is_visible = |name: Name| access.reaches(&name, *time) || access.had(&name, *time, *time);
+        if !oldest.stored.parse().is_ok_and(is_visible)
+            || !last_move.is_target_new && self.had_names(prefix, moment).await?
+        {
+            return Ok(Vec::new());
+        }
+        Ok(found.into_iter().map(|(former, _)| former).collect())
     }
 
     /// The versions that members remember without past versions, as in a folder without history.
@@ -375,6 +416,13 @@ impl HistoryReader {
     }
 
     async fn select_unrestricted(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
+        let state = self.select_by_dates(newest, moment).await?;
+        let Point::Time(time) = moment.point else { return Ok(state) };
+        let arrivals = Arrivals { past: &newest.past, learned_at: &newest.learned_at, now: wall_clock() };
+        Ok(arrivals.check_dates(state, &newest.live, time))
+    }
+
+    async fn select_by_dates(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
         let NameHistory { name, live, past, more, .. } = newest;
         let point = &moment.point;
         let reach = moment.reach(name)?;
@@ -428,8 +476,32 @@ impl HistoryReader {
 
     /// A page of the names that existed at `moment`, and those in its range whose state is in doubt.
     ///
-    /// It ends early after many names that did not exist then, possibly within a folder. The next page goes on there.
+    /// It ends early after many names that did not exist then, possibly within a folder. The next page goes on there. A folder
+    /// that was renamed since shows its files of that time under its new name.
     pub async fn list(
+        &self,
+        query: ListQuery,
+        moment: &Moment,
+    ) -> Result<(Page, Vec<(Name, Doubt)>), ReadError> {
+        let Some(former) = self.former_prefixes(&query.prefix, moment).await?.pop() else {
+            return self.list_stored(query, moment).await;
+        };
+        let after = former.stored_cursor(query.after.as_deref());
+        let (page, doubts) =
+            self.list_stored(ListQuery { prefix: former.stored.clone(), after, ..query }, moment).await?;
+        let present = |name: &Name| former.to_present(name.as_str())?.parse::<Name>().ok();
+        let renamed = |LiveName { head, conflicts }| {
+            Some(LiveName { head: Version { name: present(&head.name)?, ..head }, conflicts })
+        };
+        let page = Page {
+            files: page.files.into_iter().filter_map(renamed).collect(),
+            prefixes: page.prefixes.iter().filter_map(|prefix| former.to_present(prefix)).collect(),
+            next: page.next.and_then(|next| former.to_present(&next)),
+        };
+        Ok((page, doubts.into_iter().filter_map(|(name, doubt)| Some((present(&name)?, doubt))).collect()))
+    }
+
+    async fn list_stored(
         &self,
         query: ListQuery,
         moment: &Moment,
@@ -504,36 +576,6 @@ impl HistoryReader {
             && self.history.policies.effective(&folder).await?.reach <= since)
     }
 
-    /// A page of the names in a caller's trash, with their last versions.
-    pub async fn trash(
-        &self,
-        query: ListQuery,
-        access: &Arc<HistoryAccess>,
-    ) -> Result<Page<api::HistoryVersion>, ReadError> {
-        let ListQuery { prefix, delimiter, after, limit } = query;
-        let mut entries = pin!(self.entries(prefix, delimiter, after, trash_of(access)));
-        let mut page = Page::default();
-        while let Some(entry) = entries.try_next().await? {
-            let key = entry.key().to_owned();
-            match entry {
-                Entry::Name(history) => {
-                    let mut last = history.past.into_iter().next();
-                    // The caller must not learn where a file was moved.
-                    for end in last.iter_mut().flat_map(|last| &mut last.ends) {
-                        end.why = Why::Deleted;
-                    }
-                    page.files.extend(last.and_then(|last| describe(last, false)));
-                }
-                Entry::Folded(prefix) => page.prefixes.push(prefix),
-            }
-            if page.files.len() + page.prefixes.len() >= limit {
-                page.next = entries.try_next().await?.map(|_| key);
-                break;
-            }
-        }
-        Ok(page)
-    }
-
     /// The history of the names that begin with one of `scopes` and pass `is_visible`, summed for `folder` and for its
     /// subfolders down to `depth`.
     pub async fn usage(
@@ -603,7 +645,7 @@ impl HistoryReader {
     }
 
     /// The selected names and common prefixes, in order. Only one batch is in memory.
-    fn entries(
+    pub(super) fn entries(
         &self,
         prefix: String,
         delimiter: Option<String>,
@@ -637,15 +679,6 @@ impl HistoryReader {
     }
 }
 
-/// Selects a caller's trash: what was deleted, or moved to where the caller cannot look.
-pub fn trash_of(access: &Arc<HistoryAccess>) -> Select {
-    if access.is_complete() {
-        return Select::Deleted;
-    }
-    let access = access.clone();
-    Select::gone(move |last| access.has_lost(last))
-}
-
 /// The common prefix within which the previous page has ended.
 fn unfinished_folder(prefix: &str, delimiter: Option<&str>, after: Option<&str>) -> Option<String> {
     let delimiter = delimiter?;
@@ -654,7 +687,7 @@ fn unfinished_folder(prefix: &str, delimiter: Option<&str>, after: Option<&str>)
 }
 
 /// A version for clients; `None` for an S3 delete marker.
-fn describe(record: PastVersion, head: bool) -> Option<api::HistoryVersion> {
+pub fn describe(record: PastVersion, head: bool) -> Option<api::HistoryVersion> {
     let ended = record.end().map(|end| {
         let (reason, moved_to) = match &end.why {
             Why::Replaced => (api::EndReason::Replaced, None),

@@ -3,20 +3,25 @@
 //! A restore keeps no record of its progress. It runs while its client listens, and the client repeats it on another node if
 //! this one fails. It first marks a restore point, so that thinning keeps what it ends and it can be undone.
 
+mod wanted;
+
 use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{FutureExt as _, Stream, StreamExt as _, stream};
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{RestoreAction, RestoreCounts, RestoreLine};
 use kepler_base::tasks::Tasks;
-use kepler_catalog::seen::Seen;
 use kepler_records::history::as_of::{Doubt, Point, State};
+use kepler_records::history::folder_moves::FormerPrefix;
 use kepler_records::history::restore::Change;
-use kepler_records::history::thinning::RestorePoint;
+use kepler_records::history::restore_point::{RestorePoint, UndoneChanges};
 use kepler_records::history::trail::previous;
+use kepler_records::history::undo::Undo;
 use kepler_records::history::{Folder, as_of};
-use kepler_records::procedure::{CallError as _, ErrorKind};
+use kepler_records::previewed::PreviewedWrites;
+use kepler_records::procedure::{CallError as _, ErrorKind, Failure};
 use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_records::sharing::{Participant, SharedFolder};
 use kepler_store::{NameHistory, Select};
@@ -24,15 +29,18 @@ use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot, Version, head};
-use tokio::sync::mpsc;
+use tokio::sync::{OnceCell, mpsc};
 use tokio::time::{Instant, MissedTickBehavior};
+use tracing::warn;
 
-use super::History;
-use super::reader::{HistoryError, HistoryReader, Moment, trash_of};
+use self::wanted::{ActorUndo, Wanted, WantedStates};
+use super::reader::{HistoryError, HistoryReader, Moment};
 use super::restore_room::RestoreRoom;
+use super::trash::{Trash, TrashedFile};
+use super::{History, Preview};
 use crate::people::keys::SharedFolders;
 use crate::storage::{Past, Procedures, Runner, Storage, Writer};
-use crate::{ReadError, WriteError};
+use crate::{ChangeCursor, ReadError, WriteError};
 
 /// Names that are restored at the same time, so that their writes share commits and round trips.
 const AT_ONCE: usize = 128;
@@ -57,6 +65,31 @@ pub struct Restore {
     /// The file or folder to restore to without replacing or deleting anything. It may be the subject itself.
     pub to: Option<Name>,
     pub dry_run: bool,
+    /// Only this actor's changes in a folder are taken back. It needs `as_of`.
+    pub actor: Option<Actor>,
+    /// Names that have changed after this position of the change feed stay.
+    pub unchanged_since: Option<ChangeCursor>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Actor {
+    /// A user's name, a key's name, or key ids with commas between them.
+    pub name: String,
+    /// Whether the files that the actor has added are deleted.
+    pub removes_added: bool,
+}
+
+/// What was looked up for a restore with its caller's permissions.
+pub(crate) struct RestoreContext {
+    /// Only the versions that it sees count.
+    pub access: Arc<HistoryAccess>,
+    pub by: Option<CallerId>,
+    /// Without `unchanged_since`, all that the node knows.
+    pub preview: Preview,
+    /// The name under which history has a file whose folder was renamed.
+    pub stored_name: Option<Name>,
+    /// The keys of the actor.
+    pub actor_keys: Option<Vec<CallerId>>,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +98,16 @@ pub enum Subject {
     File(Name, Option<Dot>),
     /// The names in a folder; only those after this one if it is given.
     Folder(Folder, Option<Name>),
+}
+
+impl Subject {
+    /// What the restored names begin with.
+    pub fn prefix(&self) -> &str {
+        match self {
+            Self::File(name, _) => name.as_str(),
+            Self::Folder(folder, _) => folder.as_str(),
+        }
+    }
 }
 
 pub struct Restorer {
@@ -80,18 +123,63 @@ pub struct Restorer {
 /// What all names of a folder's restore share.
 struct FolderRestore {
     folder: Folder,
-    /// `None` undeletes.
-    moment: Option<Moment>,
+    source: RestoreSource,
     to: Option<Name>,
     dry_run: bool,
-    /// The writes that were known at the start. Later ones are not undone.
-    seen: Seen,
+    /// Other writes are not undone.
+    previewed: PreviewedWrites,
+    /// Whether the client has confirmed a preview. A name that changed since is then no failure.
+    has_previewed: bool,
     by: Option<CallerId>,
-    access: Arc<HistoryAccess>,
     /// The shared folders in it that exist, and the deleted ones that come back with their markers.
     shared: Vec<SharedFolder>,
     /// Until it is reserved, changes are only planned.
     room: OnceLock<RestoreRoom>,
+}
+
+enum RestoreSource {
+    Trash(Trash),
+    Past(Box<WantedStates>),
+}
+
+impl FolderRestore {
+    /// The names after `after`. A file in the trash comes with only its last version.
+    fn names(&self, after: Option<String>) -> BoxStream<'_, Result<NameHistory, ReadError>> {
+        let with_last = |TrashedFile { name, last }| NameHistory {
+            name,
+            live: Vec::new(),
+            past: vec![last],
+            learned_at: Vec::new(),
+            more: false,
+        };
+        match &self.source {
+            RestoreSource::Trash(trash) => trash.files(after).map_ok(with_last).boxed(),
+            RestoreSource::Past(wanted) => wanted.names(after),
+        }
+    }
+
+    /// What its restore point says before it has finished.
+    fn restore_point(&self) -> RestorePoint {
+        let back_to = match &self.source {
+            RestoreSource::Trash(_) => None,
+            RestoreSource::Past(wanted) => Some(wanted.moment.as_of.time),
+        };
+        RestorePoint { by: self.by.clone(), back_to, undone: None }
+    }
+
+    fn undone(&self) -> UndoneChanges {
+        match &self.source {
+            RestoreSource::Past(wanted) if let Some(actor) = &wanted.actor => {
+                UndoneChanges::Of(actor.undo.keys.clone())
+            }
+            RestoreSource::Past(_) | RestoreSource::Trash(_) => UndoneChanges::All,
+        }
+    }
+
+    /// Whether it changes the folder itself.
+    const fn is_in_place(&self) -> bool {
+        self.to.is_none() && !self.dry_run
+    }
 }
 
 /// A change that was made or would be.
@@ -102,19 +190,21 @@ struct RestoreChange {
     size: u64,
     /// What the name has afterwards.
     content: Option<Content>,
+    /// The caller that changed the name last.
+    by: Option<CallerId>,
 }
 
 impl RestoreChange {
-    fn of(change: &Change) -> Self {
+    fn of(change: &Change, by: Option<CallerId>) -> Self {
         let Version { dot, content, .. } = change.version();
         let size = content.as_ref().map_or(0, |content| content.size);
         let content = content.clone().filter(|_| change.action() != RestoreAction::Delete);
-        Self { action: change.action(), name: change.name().clone(), version: *dot, size, content }
+        Self { action: change.action(), name: change.name().clone(), version: *dot, size, content, by }
     }
 
     fn into_line(self) -> RestoreLine {
-        let Self { action, name, version, size, .. } = self;
-        RestoreLine::Change { action, name, version: version.to_string(), size }
+        let Self { action, name, version, size, by, .. } = self;
+        RestoreLine::Change { action, name, version: version.to_string(), size, by }
     }
 }
 
@@ -125,6 +215,8 @@ enum Outcome {
     Unchanged,
     /// It is neither wanted nor there, or history cannot tell what is wanted.
     Absent,
+    /// Someone has changed it since the preview, or after the actor.
+    Kept,
 }
 
 impl Restorer {
@@ -138,77 +230,152 @@ impl Restorer {
         Self { tasks: handles.tasks, shared_folders, past, history, reader, procedures, writer }
     }
 
-    /// Restores a file, or starts to restore a folder. Only the versions that `access` sees count.
-    pub async fn restore(
+    /// Restores a file, or starts to restore a folder.
+    pub(crate) async fn restore(
         self: &Arc<Self>,
         restore: Restore,
-        access: Arc<HistoryAccess>,
-        by: Option<CallerId>,
+        context: RestoreContext,
     ) -> Result<RestoreStream, HistoryError> {
-        let Restore { subject, as_of, to, dry_run } = restore;
-        // It needs a majority: a node that lacks a past version would take its file for a new one.
-        let seen = self.past.seen().await?;
-        let prefix = match &subject {
-            Subject::File(name, _) => name.as_str(),
-            Subject::Folder(folder, _) => folder.as_str(),
-        };
-        let moment = match as_of {
-            Some(text) => Some(self.reader.resolve(prefix, &text, access.clone()).await?),
+        let moment = match &restore.as_of {
+            Some(text) => {
+                Some(self.reader.resolve(restore.subject.prefix(), text, context.access.clone()).await?)
+            }
             None => None,
         };
         let at = self.writer.mark_time();
         let started =
             RestoreLine::Started { at, as_of: moment.as_ref().map(|moment| moment.as_of.token.clone()) };
-        let (folder, after) = match subject {
+        let (folder, after) = match restore.subject.clone() {
             Subject::Folder(folder, after) => (folder, after),
             Subject::File(name, version) => {
+                let RestoreContext { access, by, preview, stored_name, .. } = context;
                 let history = self.reader.of_name(&name, None, RECENT_RECORDS, &access).await?;
-                let (wanted, doubt) = self.find(&history, version, moment.as_ref(), &access).await?;
-                let change = match to {
+                let source = match &stored_name {
+                    Some(stored) => &self.reader.of_name(stored, None, RECENT_RECORDS, &access).await?,
+                    None => &history,
+                };
+                let (wanted, doubt) = self.find(source, version, moment.as_ref(), &access).await?;
+                let is_kept = restore.unchanged_since.is_some()
+                    && restore.to.is_none()
+                    && !preview.writes.is_unchanged(&name, &history.live, &history.past);
+                let change = match restore.to {
                     Some(to) => self.plan_elsewhere(to, &wanted).await?,
                     None => Change::plan(name.clone(), &history.live, Some(&wanted)),
                 };
                 let mut counts = RestoreCounts::default();
+                if is_kept && change.is_some() {
+                    let total = RestoreLine::Total { counts: RestoreCounts { kept: 1, ..counts } };
+                    return Ok(Box::pin(stream::iter([started, RestoreLine::Kept { name }, total])));
+                }
                 let inexact = doubt.map(|doubt| report(name, doubt, &mut counts));
-                let lines = self.restore_file(change, counts, dry_run, at, by).await?;
+                let lines = self.restore_file(change, counts, restore.dry_run, at, by).await?;
                 let lines = std::iter::once(started).chain(inexact).chain(lines);
                 return Ok(Box::pin(stream::iter(lines)));
             }
         };
-        self.check_folder(&folder, moment.as_ref()).await?;
-        if to.is_none() && !dry_run {
-            let point =
-                RestorePoint { by: by.clone(), back_to: moment.as_ref().map(|moment| moment.as_of.time) };
-            self.history.policies.mark_restore_point(folder.as_str(), at, &point).await?;
-            if let Some(moment) = &moment {
-                // A name whose history the caller does not see gets no files back.
-                let time = moment.as_of.time;
-                self.shared_folders
-                    .undo_moves(folder.as_str(), time, |name| access.reaches(name, time))
-                    .boxed()
-                    .await?;
+        let mut restore = self.prepare_folder(folder, moment, restore, context).boxed().await?;
+        if restore.is_in_place() {
+            let prefix = restore.folder.as_str();
+            self.history.policies.mark_restore_point(prefix, at, &restore.restore_point()).await?;
+            if let RestoreSource::Past(wanted) = &restore.source {
+                self.move_shared_folders_back(wanted).boxed().await?;
             }
         }
-        let shared = self.shared_folders(&folder).boxed().await?;
-        let restore = Arc::new(FolderRestore {
-            folder,
-            moment,
-            to,
-            dry_run,
-            seen,
-            by,
-            access,
-            shared,
-            room: OnceLock::new(),
-        });
+        restore.shared = self.shared_folders(&restore.folder).boxed().await?;
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let this = self.clone();
         self.tasks.spawn(async move {
-            if let Some(last) = this.restore_folder(restore, after, &sender).await {
-                let _ = sender.send(last).await;
+            let Some(last) = this.restore_folder(&restore, after, &sender).await else { return };
+            if matches!(last, RestoreLine::Total { counts } if counts.failed == 0) && restore.is_in_place() {
+                this.mark_finished(&restore, at).boxed().await;
             }
+            let _ = sender.send(last).await;
         });
         Ok(Box::pin(stream::iter([started]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx)))))
+    }
+
+    async fn prepare_folder(
+        &self,
+        folder: Folder,
+        moment: Option<Moment>,
+        restore: Restore,
+        context: RestoreContext,
+    ) -> Result<FolderRestore, HistoryError> {
+        let Restore { to, dry_run, actor, unchanged_since, .. } = restore;
+        let RestoreContext { access, by, preview: Preview { writes, moves }, actor_keys, .. } = context;
+        let moves = Arc::new(moves);
+        let source = match moment {
+            None if !self.past.is_on().await? => return Err(HistoryError::Off),
+            None => {
+                self.check_has_names(&folder).await?;
+                RestoreSource::Trash(Trash::new(self.reader.clone(), folder.as_str(), moves, access))
+            }
+            Some(moment) => {
+                let former = self.reader.former_prefixes(folder.as_str(), &moment).await?;
+                match actor {
+                    Some(_) => self.check_has_names(&folder).await?,
+                    None => self.check_had_names(&folder, former.last(), &moment).await?,
+                }
+                let actor = actor.zip(actor_keys).map(|(Actor { removes_added, .. }, keys)| ActorUndo {
+                    undo: Undo { keys, since: moment.point.clone() },
+                    removes_added,
+                });
+                RestoreSource::Past(Box::new(WantedStates {
+                    past: self.past.clone(),
+                    reader: self.reader.clone(),
+                    access,
+                    folder: folder.clone(),
+                    moment,
+                    former,
+                    moves,
+                    actor,
+                    is_in_place: to.is_none(),
+                    deleted_elsewhere: OnceCell::new(),
+                }))
+            }
+        };
+        Ok(FolderRestore {
+            folder,
+            source,
+            to,
+            dry_run,
+            previewed: writes,
+            has_previewed: unchanged_since.is_some(),
+            by,
+            shared: Vec::new(),
+            room: OnceLock::new(),
+        })
+    }
+
+    /// Gives the shared folders their names of that time, before their files come back there.
+    async fn move_shared_folders_back(&self, wanted: &WantedStates) -> Result<(), HistoryError> {
+        let WantedStates { folder, moment, access, actor, .. } = wanted;
+        let time = moment.as_of.time;
+        let mut moved_by_actor = Vec::new();
+        if let Some(ActorUndo { undo, .. }) = actor {
+            let inside =
+                self.shared_folders.shared_folders(|shared| shared.is_within(folder.as_str())).await?;
+            for span in inside.iter().flat_map(|shared| &shared.former) {
+                let marker = self.reader.newest(&span.name).await?;
+                if marker.past.first().is_some_and(|last| undo.has_ended(last)) {
+                    moved_by_actor.push(marker.name);
+                }
+            }
+        }
+        // A name whose history the caller does not see gets no files back.
+        let is_restored =
+            |name: &Name| access.reaches(name, time) && (actor.is_none() || moved_by_actor.contains(name));
+        Ok(self.shared_folders.undo_moves(folder.as_str(), time, is_restored).await?)
+    }
+
+    /// Records what the restore has taken back, so that a mass deletion is no longer listed.
+    async fn mark_finished(&self, restore: &FolderRestore, at: UnixMillis) {
+        let point = RestorePoint { undone: Some(restore.undone()), ..restore.restore_point() };
+        if let Err(error) =
+            self.history.policies.mark_restore_point(restore.folder.as_str(), at, &point).await
+        {
+            warn!(%error, folder = %restore.folder, "could not record that a restore has finished");
+        }
     }
 
     /// The version to restore of the file with this recent `history`, and why it is not exactly the wanted one.
@@ -322,10 +489,10 @@ impl Restorer {
         let Some(change) = change else {
             return Ok(vec![RestoreLine::Total { counts: RestoreCounts { unchanged: 1, ..counts } }]);
         };
-        let changed = RestoreChange::of(&change);
+        let changed = RestoreChange::of(&change, None);
         if !dry_run {
             if changed.action == RestoreAction::Replace {
-                let point = RestorePoint { by: by.clone(), back_to: Some(UnixMillis(0)) };
+                let point = RestorePoint { by: by.clone(), back_to: Some(UnixMillis(0)), undone: None };
                 self.history.policies.mark_restore_point(changed.name.as_str(), at, &point).await?;
             }
             let mut plan = self.history.restore_rooms.plan(changed.name.as_str()).await?;
@@ -336,35 +503,40 @@ impl Restorer {
         Ok(vec![changed.into_line(), RestoreLine::Total { counts }])
     }
 
-    /// Refuses a folder of which there is nothing to restore. Restoring it to before it existed would only delete it, which
-    /// is meant only if that undoes a restore.
-    async fn check_folder(&self, folder: &Folder, moment: Option<&Moment>) -> Result<(), HistoryError> {
-        let missing = match moment {
-            Some(moment) if self.reader.had_names(folder.as_str(), moment).await? => {
-                return Ok(());
-            }
-            Some(Moment { point: Point::Time(time), .. })
-                if self.history.policies.began_restore(folder.as_str(), *time).await? =>
-            {
-                return Ok(());
-            }
-            Some(Moment { as_of, .. }) => format!(
-                "folder {folder} had no files as of {}: if it was renamed since, `kepler log` on a file shows its old name",
-                as_of.token
-            ),
-            None if !self.past.is_on().await? => return Err(HistoryError::Off),
-            None => match pin!(self.reader.names(folder.as_str(), None, Select::All)).next().await {
-                Some(first) => return Ok(first.map(drop)?),
-                None => format!("there is no folder {folder}, and none in history"),
-            },
-        };
-        Err(HistoryError::Nothing(missing))
+    /// Refuses a folder of which there is nothing to restore.
+    async fn check_has_names(&self, folder: &Folder) -> Result<(), HistoryError> {
+        match pin!(self.reader.names(folder.as_str(), None, Select::All)).next().await {
+            Some(first) => Ok(first.map(drop)?),
+            None => Err(HistoryError::Nothing(format!("there is no folder {folder}, and none in history"))),
+        }
+    }
+
+    /// Restoring a folder to before it existed would only delete it, which is meant only if that undoes a restore.
+    async fn check_had_names(
+        &self,
+        folder: &Folder,
+        former: Option<&FormerPrefix>,
+        moment: &Moment,
+    ) -> Result<(), HistoryError> {
+        let prefix = former.map_or(folder.as_str(), |former| &former.stored);
+        if self.reader.had_names(prefix, moment).await? {
+            return Ok(());
+        }
+        if let Point::Time(time) = moment.point
+            && self.history.policies.began_restore(folder.as_str(), time).await?
+        {
+            return Ok(());
+        }
+        Err(HistoryError::Nothing(format!(
+            "folder {folder} had no files as of {}: if it was renamed since, `kepler log` on a file shows its old name",
+            moment.as_of.token
+        )))
     }
 
     /// Restores the names after `after` and reports on them in order. Returns the last line, unless the client has left.
     async fn restore_folder(
         &self,
-        restore: Arc<FolderRestore>,
+        restore: &FolderRestore,
         mut after: Option<Name>,
         lines: &mpsc::Sender<RestoreLine>,
     ) -> Option<RestoreLine> {
@@ -372,17 +544,16 @@ impl Restorer {
             Some(RestoreLine::Stopped { problem, code: code.map(str::to_owned) })
         };
         let prefix = restore.folder.as_str();
-        let undeletes = restore.moment.is_none();
+        let undeletes = matches!(restore.source, RestoreSource::Trash(_));
         let total = match self.past.count_names(prefix, undeletes).await {
             Ok(total) => total,
             Err(error) => return stopped(error.to_string(), None),
         };
-        let select = if undeletes { trash_of(&restore.access) } else { Select::All };
         let start = after.as_ref().map(Name::to_string);
-        let reserving = self.reserve_room(&restore, start.clone(), select.clone()).boxed();
-        let restoring = self.reader.names(prefix, start, select).map(|history| async {
+        let reserving = self.reserve_room(restore, start.clone()).boxed();
+        let restoring = restore.names(start).map(|history| async {
             let history = history?;
-            Ok::<_, WriteError>((history.name.clone(), self.restore_name(&restore, history).await))
+            Ok::<_, WriteError>((history.name.clone(), self.restore_name(restore, history).await))
         });
         let refusal = reserving.map(|reserved| stream::iter(reserved.err().map(Err))).flatten_stream();
         let mut outcomes = pin!(refusal.chain(restoring.buffered(AT_ONCE)));
@@ -412,6 +583,11 @@ impl Restorer {
             }
             match outcome.map(|(outcome, _)| outcome) {
                 Ok(Outcome::Absent) => {}
+                Ok(Outcome::Kept) if name.is_folder() => {}
+                Ok(Outcome::Kept) => {
+                    counts.kept += 1;
+                    lines.send(RestoreLine::Kept { name: name.clone() }).await.ok()?;
+                }
                 Ok(Outcome::Unchanged) => counts.unchanged += 1,
                 Ok(Outcome::Changed(changed)) => {
                     counts.count(changed.action, changed.size);
@@ -433,18 +609,13 @@ impl Restorer {
     }
 
     /// Plans the changes to the names after `after`, and reserves room in quotas for them.
-    async fn reserve_room(
-        &self,
-        restore: &FolderRestore,
-        after: Option<String>,
-        select: Select,
-    ) -> Result<(), WriteError> {
+    async fn reserve_room(&self, restore: &FolderRestore, after: Option<String>) -> Result<(), WriteError> {
         if restore.dry_run {
             return Ok(());
         }
         let target = restore.to.as_ref().map_or(restore.folder.as_str(), Name::as_str);
         let mut plan = self.history.restore_rooms.plan(target).await?;
-        let mut names = self.reader.names(restore.folder.as_str(), after, select).boxed();
+        let mut names = restore.names(after);
         while plan.has_quota()
             && let Some(history) = names.next().await
         {
@@ -463,20 +634,24 @@ impl Restorer {
         restore: &FolderRestore,
         history: NameHistory,
     ) -> Result<(Outcome, Option<Doubt>), HistoryError> {
-        let mut state = match &restore.moment {
-            None => State { version: history.head().cloned(), doubt: None },
-            Some(moment) => self.reader.select(&history, moment).await?,
+        let mut state = match &restore.source {
+            RestoreSource::Trash(_) => State { version: history.head().cloned(), doubt: None },
+            RestoreSource::Past(wanted) => match wanted.of(&history).boxed().await? {
+                Wanted::State(state) => *state,
+                Wanted::AsItIs => return Ok((Outcome::Absent, None)),
+                Wanted::Kept => return Ok((Outcome::Kept, None)),
+            },
         };
-        if let Some(Moment { point, .. }) = &restore.moment
-            && state.is_absent()
-            && restore.to.is_none()
-            && !history.live.is_empty()
-        {
-            state.doubt = self.doubt_about_deleting(&history, &restore.folder, point).await?;
-        }
         // If `to` lies in the folder and the time is slightly ahead, the scan meets the restore's own copies.
-        state.version.take_if(|wanted| restore.to.is_some() && !restore.seen.contains(&wanted.dot));
-        let NameHistory { name, live, .. } = history;
+        let is_own_copy = |wanted: &mut Version| !restore.previewed.seen().contains(&wanted.dot);
+        state.version.take_if(|wanted| restore.to.is_some() && is_own_copy(wanted));
+        let NameHistory { name, live, past, .. } = history;
+        let is_copy_of_past = restore.to.is_some() && matches!(restore.source, RestoreSource::Past(_));
+        let is_unchanged = is_copy_of_past || restore.previewed.is_unchanged(&name, &live, &past);
+        let last_changed_by = match head(&live) {
+            Some(head) => head.by.clone(),
+            None => past.iter().find_map(|past| past.end()).and_then(|end| end.by.clone()),
+        };
         let change = match (&restore.to, &state.version) {
             (Some(_), None) => None,
             (Some(to), Some(wanted)) => {
@@ -496,8 +671,13 @@ impl Restorer {
         if shared.is_some_and(SharedFolder::exists) {
             return Ok((Outcome::Unchanged, None));
         }
-        change.check_seen(&restore.seen).map_err(WriteError::from)?;
-        let changed = RestoreChange::of(&change);
+        if !is_unchanged {
+            return match restore.has_previewed {
+                true => Ok((Outcome::Kept, None)),
+                false => Err(WriteError::from(Failure::Changed(change.name().clone())).into()),
+            };
+        }
+        let changed = RestoreChange::of(&change, last_changed_by);
         if let Some(room) = restore.room.get() {
             self.apply(change, restore.by.clone(), room).await?;
             if changed.name.is_folder() && changed.action == RestoreAction::Create && restore.to.is_none() {
@@ -505,24 +685,6 @@ impl Restorer {
             }
         }
         Ok((Outcome::Changed(Box::new(changed)), state.doubt))
-    }
-
-    /// Why a file must stay although its name had none at `point`.
-    async fn doubt_about_deleting(
-        &self,
-        history: &NameHistory,
-        folder: &Folder,
-        point: &Point,
-    ) -> Result<Option<Doubt>, ReadError> {
-        let NameHistory { name, live, past, more, .. } = history;
-        let trail = self.past.trail(name, |_| true).await?;
-        let first = match head(live) {
-            Some(head) if *more => self.past.get(name, head.file()).await?,
-            _ => None,
-        };
-        let own = live.iter().chain(past.iter().chain(&first).map(|past| &past.version));
-        let unknown = trail.doubt_about_origin(own, folder, point);
-        Ok(trail.doubt_about_deleting(folder, point).or(unknown))
     }
 
     async fn apply(
@@ -540,7 +702,7 @@ impl Restorer {
 
 /// Counts a name that does not get its exact state, and returns the line that says so.
 fn report(name: Name, doubt: Doubt, counts: &mut RestoreCounts) -> RestoreLine {
-    let older = matches!(doubt, Doubt::Older(_));
+    let older = doubt.has_stand_in();
     *(if older { &mut counts.older } else { &mut counts.failed }) += 1;
     RestoreLine::Failed { name, problem: doubt.to_string(), older, code: None }
 }

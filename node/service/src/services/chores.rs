@@ -67,6 +67,7 @@ pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
     sweep("deletion-sweep", "forgets old mass deletions", |s| s.mass_deletions.sweep().boxed());
     sweep("lock-sweep", "deletes expired WebDAV locks", |s| s.locks.sweep().boxed());
     sweep("move-sweep", "forgets partial moves that were never retried", |s| s.folders.sweep().boxed());
+    sweep("rename-sweep", "forgets the old names of folders", |s| s.folder_moves.sweep().boxed());
 }
 
 struct Chore {

@@ -142,7 +142,12 @@ impl Past {
 
     /// The past version of a version of `name`.
     pub async fn get(&self, name: &Name, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
-        Ok(self.store.catalog().past(dot).await?.filter(|record| record.version.name == *name))
+        Ok(self.by_dot(dot).await?.filter(|record| record.version.name == *name))
+    }
+
+    /// The past version with this dot, under any name.
+    pub(crate) async fn by_dot(&self, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
+        Ok(self.store.catalog().past(dot).await?)
     }
 
     /// The past versions of all names that ended from `since` on, by when they ended. Of those that ended at that time, only the

@@ -60,6 +60,7 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
         .change_folder(
             FolderWork::Copy { from: name(from), to: name(to), existing: OverwritePolicy::Keep },
             None,
+            None,
         )
         .await
     {

@@ -1,9 +1,12 @@
 //! History through the HTTP API: versions, the trash, the past of a folder, restores, snapshots and purges.
 
+mod confirming;
+mod folder_renames;
 mod inexact;
 mod limits;
 mod privacy;
 mod renames;
+mod undoing;
 
 use std::time::Duration;
 
@@ -94,11 +97,17 @@ impl<'a> Api<'a> {
 
     /// The lines of a streamed answer, without progress.
     async fn lines(&self, path: &str, request: Value) -> Vec<Value> {
-        let answer = self.post(path, request).await;
-        assert_eq!(answer.status, 200, "{}", answer.json());
-        let lines =
-            serde_json::Deserializer::from_slice(&answer.body).into_iter::<Value>().map(Result::unwrap);
-        lines.filter(|line| line["type"] != "progress").collect()
+        lines_of(&self.post(path, request).await)
+    }
+
+    async fn move_folder(&self, from: &str, to: &str) {
+        let lines = self.lines("/v1/folders/move", json!({ "from": from, "to": to })).await;
+        assert_eq!(lines.last().unwrap()["failed"], 0, "{lines:?}");
+    }
+
+    /// The id of its key.
+    fn id(&self) -> &str {
+        self.1.split_once('.').map_or("root", |(id, _)| id)
     }
 
     /// The numbers of names that a restore created, replaced, deleted, found unchanged and failed at.
@@ -107,6 +116,17 @@ impl<'a> Api<'a> {
         ["created", "replaced", "deleted", "unchanged", "failed"]
             .map(|key| total["counts"][key].as_u64().unwrap())
     }
+}
+
+fn lines_of(answer: &Answer) -> Vec<Value> {
+    assert_eq!(answer.status, 200, "{}", answer.json());
+    let lines = serde_json::Deserializer::from_slice(&answer.body).into_iter::<Value>().map(Result::unwrap);
+    lines.filter(|line| line["type"] != "progress").collect()
+}
+
+/// The names of the `kept` lines.
+fn kept(lines: &[Value]) -> Vec<String> {
+    lines.iter().filter(|line| line["type"] == "kept").map(|line| text(&line["name"])).collect()
 }
 
 fn text(value: &Value) -> String {

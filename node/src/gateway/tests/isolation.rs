@@ -227,6 +227,7 @@ does DELETE /v1/alerts/a
 does PUT /v1/muted-keys/$DEVICE
 does DELETE /v1/muted-keys/$DEVICE
 open GET /v1/mass-deletions
+open GET /v1/folder-moves
 does DELETE /v1/records/$VERSION
 sees GET /dav/anna/a
 sees GET /dav/ben/../anna/a

@@ -36,6 +36,8 @@ pub enum Select {
     WithPast,
     /// Names whose last version was deleted, not moved, each with that version.
     Deleted,
+    /// Those of them whose last version passes a filter.
+    DeletedIf(PastFilter),
     /// Names without a live version whose last version passes a filter, each with that version. No index helps, so this reads
     /// every name with past versions.
     Gone(PastFilter),
@@ -57,6 +59,14 @@ impl fmt::Debug for PastFilter {
 impl Select {
     pub fn gone(filter: impl Fn(&PastVersion) -> bool + Send + Sync + 'static) -> Self {
         Self::Gone(PastFilter(Arc::new(filter)))
+    }
+
+    pub fn deleted_if(filter: impl Fn(&PastVersion) -> bool + Send + Sync + 'static) -> Self {
+        Self::DeletedIf(PastFilter(Arc::new(filter)))
+    }
+
+    const fn is_only_deleted(&self) -> bool {
+        matches!(self, Self::Deleted | Self::DeletedIf(_))
     }
 }
 
@@ -303,21 +313,24 @@ pub(super) fn history_of(
     let live = survivors(db, &name)?.into_iter().map(|survivor| survivor.version);
     let live = live.filter(|version| match select {
         _ if version.is_tombstone() => false,
-        Select::All | Select::WithPast | Select::Deleted | Select::Gone(_) => true,
+        Select::All | Select::WithPast | Select::Deleted | Select::DeletedIf(_) | Select::Gone(_) => true,
         Select::At(time) => version.created_at <= *time,
         Select::Under(seen) => seen.contains(&version.dot),
     });
     let mut history =
         NameHistory { live: live.collect(), name, past: Vec::new(), learned_at: Vec::new(), more: false };
-    let only_last = matches!(select, Select::Deleted | Select::Gone(_));
+    let only_last = matches!(select, Select::Deleted | Select::DeletedIf(_) | Select::Gone(_));
     if only_last && !std::mem::take(&mut history.live).is_empty() {
         return Ok(history);
     }
     let (created_before, ended_after) = match select {
         Select::At(time) => (saturate(time.0.saturating_add(1)), saturate(time.0)),
-        Select::All | Select::WithPast | Select::Deleted | Select::Gone(_) | Select::Under(_) => {
-            (i64::MAX, -1)
-        }
+        Select::All
+        | Select::WithPast
+        | Select::Deleted
+        | Select::DeletedIf(_)
+        | Select::Gone(_)
+        | Select::Under(_) => (i64::MAX, -1),
     };
     let before = before.filter(|before| saturate(before.created_at.0) < created_before);
     let created_before = before.map_or(created_before, |before| saturate(before.created_at.0));
@@ -335,15 +348,19 @@ pub(super) fn history_of(
         let record = record_of(row)?;
         let is_selected = match select {
             Select::All | Select::WithPast | Select::At(_) => true,
-            Select::Deleted | Select::Gone(_) => !record.version.is_tombstone(),
+            Select::Deleted | Select::DeletedIf(_) | Select::Gone(_) => !record.version.is_tombstone(),
             Select::Under(seen) => record.was_current_under(seen),
         };
         if !is_selected {
             continue;
         }
         match select {
-            Select::Deleted if record.end().is_none_or(|end| end.why != Why::Deleted) => break,
-            Select::Gone(PastFilter(accepts)) if !accepts(&record) => break,
+            _ if select.is_only_deleted() && record.end().is_none_or(|end| end.why != Why::Deleted) => break,
+            Select::Gone(PastFilter(accepts)) | Select::DeletedIf(PastFilter(accepts))
+                if !accepts(&record) =>
+            {
+                break;
+            }
             _ => {}
         }
         if history.past.len() >= limit {
@@ -399,10 +416,10 @@ impl Listing {
     }
 
     fn next_name(&self, db: &Connection, from: &str) -> Result<Option<Name>, DatabaseError> {
-        let sql = if matches!(self.select, Select::Deleted) { NEXT_DELETED } else { NEXT_PAST };
+        let sql = if self.select.is_only_deleted() { NEXT_DELETED } else { NEXT_PAST };
         let past = one(db, sql, [from], |row| name_at(row, 0))?;
         let live = match self.select {
-            Select::WithPast | Select::Deleted | Select::Gone(_) => None,
+            Select::WithPast | Select::Deleted | Select::DeletedIf(_) | Select::Gone(_) => None,
             Select::All | Select::At(_) | Select::Under(_) => {
                 one(db, NEXT_LIVE, [from], |row| name_at(row, 0))?
             }

@@ -291,7 +291,7 @@ pub(super) fn start(prefix: &str, delimiter: Option<&str>, after: Option<&str>) 
 }
 
 /// What `name` is folded into.
-pub(super) fn fold<'a>(name: &'a str, prefix: &str, delimiter: Option<&str>) -> Option<&'a str> {
+pub fn fold<'a>(name: &'a str, prefix: &str, delimiter: Option<&str>) -> Option<&'a str> {
     let delimiter = delimiter?;
     let rest = name.strip_prefix(prefix)?;
     let at = rest.find(delimiter)?;

@@ -21,6 +21,7 @@ fn deletion(minute: u64) -> MassDeletion {
         key: "root".parse().unwrap(),
         author: "anna (laptop)".to_owned(),
         began_at: UnixMillis(minute * 60_000),
+        previous_undone_at: None,
         folders,
     }
 }
@@ -36,7 +37,7 @@ fn a_deletion_is_announced_at_once_and_once_and_has_no_end() {
         rig.text(0),
         "anna (laptop) deleted 1,200 files in photos/.\n\
          You can undo this until 2026-03-08 12:00 UTC. Preview the restore on Overview in the web UI, or with \
-         `kepler restore -r 'photos/' --to 'photos/' --at 2026-03-01T12:00:00.500Z --dry-run`.\n\
+         `kepler restore -r 'photos/' --at 2026-03-01T12:00:00.500Z --by root --dry-run`.\n\
          If this is a backup program, mute its key: `kepler alert mute root`.\n\
          Reported by KeplerFS on a."
     );
@@ -69,6 +70,17 @@ fn a_second_wave_on_the_same_day_is_announced_a_day_after_the_first() {
             assert_eq!(rig.minutes().len(), expected, "{more} more files, minute {minute}");
         }
     }
+}
+
+#[test]
+fn a_deletion_after_an_undo_is_announced_on_the_same_day() {
+    let mut rig = Rig::new(false);
+    rig.watcher.handle_deletions(&[deletion(0)]);
+    rig.run(10, &[]);
+    let again = MassDeletion { previous_undone_at: Some(UnixMillis(5 * 60_000)), ..deletion(9) };
+    rig.watcher.handle_deletions(&[again]);
+    rig.run(10, &[]);
+    assert_eq!(rig.minutes(), [0, 10]);
 }
 
 #[test]

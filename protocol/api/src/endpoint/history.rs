@@ -44,6 +44,13 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists the folders that were renamed or moved in the last ten minutes.
+    pub struct ListFolderMoves;
+    Get "/v1/folder-moves": Nothing => Json<api::RecentFolderMoves>,
+    success: "The moves of which the caller knows both names.",
+}
+
+endpoint! {
     /// Restores a file or a folder from history.
     pub struct RestoreFiles;
     Post "/v1/restore": Json<api::RestoreRequest> => Lines<api::RestoreLine>,

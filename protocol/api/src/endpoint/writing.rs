@@ -123,6 +123,8 @@ endpoint! {
     pub struct DeleteFolder {
         /// The folder's name, which ends in a slash.
         pub name: Name,
+        /// A `cursor` of `GET /v1/changes` from before the preview. Files that have changed since stay.
+        pub unchanged_since: Option<String>,
     }
     Delete "/v1/folders/{name}": Nothing => Lines<api::FolderLine>,
     success: "Progress and failures, one on each line, and then the `total`.",

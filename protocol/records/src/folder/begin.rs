@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_catalog::seen::Seen;
+use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
@@ -60,9 +61,9 @@ impl Rival {
 
 impl Begin {
     /// A job of `node` with a random `id`, which may touch the `seen` versions.
-    pub fn new(id: u128, node: NodeId, work: FolderWork, seen: Seen) -> Self {
+    pub fn new(id: u128, node: NodeId, work: FolderWork, seen: Seen, by: Option<CallerId>) -> Self {
         let name = record::name_of::<JobRecord>(&format!("{id:032x}")).expect("hex digits make a name");
-        let record = JobRecord { work, node, begun: false, after: None, seen };
+        let record = JobRecord { work, node, begun: false, after: None, seen, by };
         Self { name, record, is_retry: false }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kepler_catalog::command::Precondition;
 use kepler_catalog::seen::Seen;
+use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::record;
@@ -165,6 +166,11 @@ impl Job {
 
     pub const fn work(&self) -> &FolderWork {
         &self.record.work
+    }
+
+    /// The caller that asked for it.
+    pub const fn by(&self) -> Option<&CallerId> {
+        self.record.by.as_ref()
     }
 
     /// The versions that it may touch.

@@ -15,8 +15,8 @@ use super::ledger::{Ledger, RangeSize};
 use super::lifecycle::Lifecycle;
 use super::object_lock::{VersionKey, VersionState};
 use super::policy::Policy;
+use super::restore_point::RestorePoint;
 use super::snapshot::Snapshot;
-use super::thinning::RestorePoint;
 use super::{Folder, HOUR, SKEW, ancestors, later};
 
 const CHECK_EVERY: Duration = HOUR;

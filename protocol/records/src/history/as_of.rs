@@ -16,7 +16,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot, Version, head};
 
 use super::thinning::PER_DAY;
-use super::{DAY, floor, later, object_version};
+use super::{DAY, MINUTE, floor, later, object_version};
 
 /// A file that is renamed within this time was a temporary one.
 const TEMPORARY: Duration = Duration::from_secs(2);
@@ -60,6 +60,19 @@ pub enum Doubt {
     /// The same may be so: the file was moved, and history does not have its earlier name.
     #[error("it was moved after that time, and history no longer shows from where, so it was not deleted")]
     UnknownOrigin,
+    /// The version that this node had at that time stands in.
+    #[error("a wrong clock has dated its versions, so the one that is used may not be the one of that time")]
+    WrongClock,
+    /// The name's first version may be older than its date.
+    #[error("it may have existed at that time, because a wrong clock has dated its versions")]
+    MisdatedFile,
+}
+
+impl Doubt {
+    /// Whether another version stands in for the wanted one.
+    pub const fn has_stand_in(self) -> bool {
+        matches!(self, Self::Older(_) | Self::WrongClock)
+    }
 }
 
 /// What history knows about a name at some point. With neither a version nor a doubt, the name provably had no file.
@@ -97,6 +110,42 @@ pub fn state_at(live: &[Version], past: &[PastVersion], point: &Point, reach: Re
     match (version_at(live, past, point), point) {
         (None, Point::Time(time)) if !Bug::GapIsAbsence.is_planted() => in_gap(live, past, *time, reach),
         (version, _) => State { version: version.cloned(), doubt: None },
+    }
+}
+
+/// When a node stored each of a name's past versions, and what its clock shows now.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrivals<'a> {
+    pub past: &'a [PastVersion],
+    pub learned_at: &'a [UnixMillis],
+    pub now: UnixMillis,
+}
+
+impl Arrivals<'_> {
+    /// Corrects the `state` at `time` if a clock that was ahead has dated the name's versions. A node cannot have learned
+    /// of a write before it was made.
+    pub fn check_dates(&self, state: State, live: &[Version], time: UnixMillis) -> State {
+        let is_ahead = |date: UnixMillis, known_at: UnixMillis| date > later(known_at, MINUTE);
+        let files = || {
+            let all = self.past.iter().zip(self.learned_at.iter().copied());
+            all.filter(|(past, _)| !past.version.is_tombstone())
+        };
+        let Some(version) = &state.version else {
+            let is_misdated = live.iter().any(|version| is_ahead(version.created_at, self.now))
+                || files().any(|(past, at)| {
+                    past.version.created_at > time && is_ahead(past.version.created_at, at)
+                });
+            let doubt = state.doubt.or(is_misdated.then_some(Doubt::MisdatedFile));
+            return State { version: None, doubt };
+        };
+        let had_ended = files()
+            .any(|(past, at)| past.dot() == version.dot && at <= time && is_ahead(past.ended_at(), at));
+        if !had_ended {
+            return state;
+        }
+        let current = files().rfind(|(past, at)| *at > time && past.version.created_at > version.created_at);
+        let stand_in = current.map(|(past, _)| &past.version).or_else(|| head(live)).unwrap_or(version);
+        State { version: Some(stand_in.clone()), doubt: Some(Doubt::WrongClock) }
     }
 }
 
@@ -337,6 +386,26 @@ pub(crate) mod tests {
         ] {
             assert_eq!(doubt(&live, &[past_version(written, 5_000, "a", why)], 7_000), Some(expected));
         }
+    }
+
+    #[test]
+    fn versions_that_a_clock_dated_ahead_go_by_their_arrival_and_are_inexact() {
+        let live = [version(DAY + 2, "spoiled")];
+        let past = [
+            past_version(DAY + 1, DAY + 2, "final", Why::Replaced),
+            past_version(DAY, DAY + 1, "second", Why::Replaced),
+            past_version(10, DAY, "first", Why::Replaced),
+        ];
+        let learned_at = [4_000, 3_000, 2_000].map(UnixMillis);
+        let checked = |past: &[PastVersion], time| {
+            let arrivals = Arrivals { past, learned_at: &learned_at, now: UnixMillis(5_000) };
+            let State { version, doubt } =
+                arrivals.check_dates(state(&live, past, time), &live, UnixMillis(time));
+            (version.map(|version| version.created_at.0), doubt)
+        };
+        assert_eq!(checked(&past, 1_500), (Some(10), None));
+        assert_eq!(checked(&past, 3_500), (Some(DAY + 1), Some(Doubt::WrongClock)));
+        assert_eq!(checked(&[], 3_500), (None, Some(Doubt::MisdatedFile)));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 mod own;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kepler_catalog::command::Precondition;
 use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Why};
@@ -20,6 +21,7 @@ pub use self::own::OwnHistory;
 use super::Folder;
 use super::as_of::is_same_file;
 use super::calls::past_versions;
+use super::folder_moves::FolderMoves;
 use super::object_lock::{
     self, Edit, VersionKey, identity_of, identity_of_past, initial_protection, is_locked, protection_of,
 };
@@ -28,6 +30,7 @@ use super::refusal::HistoryRefusal;
 use super::rules::{Case, Mandate};
 use super::timeline::PastQuery;
 use super::walk::Walk;
+use crate::previewed::PreviewedWrites;
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
 
@@ -63,23 +66,34 @@ pub enum Scope {
     Trash,
 }
 
+/// What limits a purge beside its request.
+#[derive(Clone, Debug, Default)]
+pub struct Bounds {
+    /// Only a user's own history.
+    pub own: Option<OwnHistory>,
+    /// Only names that are as their preview has shown them. Others fail as [`Failure::Changed`].
+    pub previewed: Option<Arc<PreviewedWrites>>,
+    /// Only the past versions that these moves have brought into the target folder. The names are their old ones.
+    pub moved_in: Option<Arc<FolderMoves>>,
+}
+
 /// The number of versions of a name that were destroyed, or why none was.
 pub type PurgeResult = Result<usize, Failure>;
 
 /// Purges some `names` of the request's target. Its [progress](Procedure::progress) counts versions.
 pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Procedure<BTreeMap<Name, PurgeResult>> {
-    purge_within(request, names, caller, None)
+    purge_within(request, names, caller, Bounds::default())
 }
 
-/// The same, limited to a user's `own` history if that is given.
+/// The same within `bounds`.
 pub fn purge_within(
     request: Request,
     names: Vec<Name>,
     caller: Caller,
-    own: Option<OwnHistory>,
+    bounds: Bounds,
 ) -> Procedure<BTreeMap<Name, PurgeResult>> {
     Procedure::new(async move |calls| {
-        let mut purge = Purge { calls, request, caller, own, begun: BTreeSet::new(), done: 0, total: 0 };
+        let mut purge = Purge { calls, request, caller, bounds, begun: BTreeSet::new(), done: 0, total: 0 };
         let mut results = BTreeMap::new();
         let mut names = names;
         while !names.is_empty() {
@@ -90,6 +104,8 @@ pub fn purge_within(
                 let before = results.remove(&name).unwrap_or(Ok(0));
                 results.insert(name, before.and_then(|before: usize| Ok(before + plan?.dots().count())));
             }
+            // Further rounds would take the purge's own writes for changes.
+            purge.bounds.previewed = None;
             // The versions that are left of a deleted file were replaced, so they no longer look like trash.
             if purge.request.scope == Scope::Trash {
                 purge.request.scope = Scope::History;
@@ -103,7 +119,7 @@ struct Purge {
     calls: Calls,
     request: Request,
     caller: Caller,
-    own: Option<OwnHistory>,
+    bounds: Bounds,
     /// The names of which something was deleted.
     begun: BTreeSet<Name>,
     /// The versions that were marked or destroyed, and those that were planned so far.
@@ -124,6 +140,8 @@ struct Plan {
     is_partial: bool,
     /// Whether a live version was deleted.
     has_deleted: bool,
+    /// Whether the name has changed since the preview.
+    has_changed: bool,
 }
 
 impl Plan {
@@ -141,6 +159,7 @@ struct Selection {
     /// Whether the request means the name's whole history.
     is_whole: bool,
     is_partial: bool,
+    has_changed: bool,
 }
 
 /// The S3 versions of one name whose writes are all victims, with the locks that they were created with.
@@ -165,10 +184,14 @@ impl Purge {
         let mut plans: Vec<(Name, Result<Plan, Failure>)> = Vec::new();
         for name in names {
             let mut plan = self.plan(&name).await?;
-            if let Some(own) = &mut self.own
+            if let Some(own) = &mut self.bounds.own
                 && let Err(refused) = own.restrict(&self.calls, &name, &mut plan.victims).await?
             {
                 plans.push((name, Err(Failure::History(refused))));
+                continue;
+            }
+            if plan.has_changed && plan.dots().next().is_some() {
+                plans.push((name.clone(), Err(Failure::Changed(name))));
                 continue;
             }
             self.total += plan.dots().count() as u64;
@@ -205,7 +228,7 @@ impl Purge {
     }
 
     async fn plan(&self, name: &Name) -> Result<Plan, Stop> {
-        let Selection { mut dots, spared, is_whole, is_partial } = self.select(name).await?;
+        let Selection { mut dots, spared, is_whole, is_partial, has_changed } = self.select(name).await?;
         // Versions that have left history stay readable until their chunks are collected.
         if !matches!(self.request.target, Target::Folder(_)) {
             let replaced = self.calls.perform(Call::ReadReplaced(name.clone())).await?.into_versions();
@@ -215,7 +238,8 @@ impl Purge {
             };
             dots.extend(replaced.iter().map(|version| version.dot).filter(is_meant));
         }
-        let mut plan = Plan { victims: [(name.clone(), dots.clone())].into(), is_partial, ..Plan::default() };
+        let victims = [(name.clone(), dots.clone())].into();
+        let mut plan = Plan { victims, is_partial, has_changed, ..Plan::default() };
         let between = is_whole.then_some((UnixMillis(0), UnixMillis(u64::MAX)));
         let mut open = vec![Arrivals { name: name.clone(), dots, between }];
         while let Some(arrivals) = open.pop() {
@@ -235,7 +259,7 @@ impl Purge {
 
     /// Whether the purge of `name` extends to an `earlier` name of its file.
     fn follows(&self, name: &Name, earlier: &Name) -> bool {
-        match &self.own {
+        match &self.bounds.own {
             Some(own) => self.caller.may(Right::Write, earlier) && own.follows(name, earlier),
             None => self.caller.may(Right::Admin, earlier),
         }
@@ -243,7 +267,7 @@ impl Purge {
 
     /// Whether the last version of a name without a live one is in the caller's trash.
     fn is_in_trash(&self, last: &PastVersion) -> bool {
-        match &self.own {
+        match &self.bounds.own {
             Some(own) => own.access.has_lost(last),
             None => last.end().is_some_and(|end| end.why == Why::Deleted),
         }
@@ -263,20 +287,36 @@ impl Purge {
             if self.request.scope == Scope::Trash && !walk.is_older() && !is_trash {
                 return Ok(selection);
             }
+            if let Some(previewed) = &self.bounds.previewed
+                && identity.is_none()
+                && !walk.is_older()
+            {
+                selection.has_changed = !previewed.is_unchanged(name, &timeline.live, &timeline.past);
+            }
             let is_meant = |other: Dot| identity.is_none_or(|identity| identity == other);
             for version in &timeline.live {
                 let is_victim = self.request.scope == Scope::All && is_meant(identity_of(version));
                 if is_victim { &mut selection.dots } else { &mut selection.spared }.insert(version.dot);
             }
             let past = timeline.past.iter().filter(|past_version| is_meant(identity_of_past(past_version)));
-            selection.dots.extend(past.map(PastVersion::dot));
+            selection.dots.extend(past.filter(|past| self.is_in_target(past)).map(PastVersion::dot));
             timelines += 1;
             if identity.is_none() && timelines == TIMELINES_A_ROUND {
                 selection.is_partial = timeline.is_truncated();
                 break;
             }
         }
-        Ok(Selection { is_whole: identity.is_none(), ..selection })
+        Ok(Selection { is_whole: identity.is_none() && self.bounds.moved_in.is_none(), ..selection })
+    }
+
+    /// Under a folder's old name, history may also have the versions of a later folder.
+    fn is_in_target(&self, past: &PastVersion) -> bool {
+        match (&self.bounds.moved_in, &self.request.target) {
+            (Some(moves), Target::Folder(folder)) => {
+                moves.present_name(past).is_some_and(|name| folder.contains(name.as_str()))
+            }
+            _ => true,
+        }
     }
 
     /// The S3 version that a write belongs to. A client may also name a version by its identity.

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kepler_api::RestoreAction;
 use kepler_catalog::command::Precondition;
-use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version, head};
 
@@ -64,15 +63,6 @@ impl Change {
             Some(change) if change.action == RestoreAction::Replace => Err(Failure::Exists(change.name)),
             change => Ok(change),
         }
-    }
-
-    /// Fails unless every version that would end is in `seen`.
-    ///
-    /// # Errors
-    /// The name was written after the restore began.
-    pub fn check_seen(&self, seen: &Seen) -> Result<(), Failure> {
-        let is_seen = self.replaceable.iter().all(|dot| seen.contains(dot));
-        if is_seen { Ok(()) } else { Err(Failure::Changed(self.name.clone())) }
     }
 
     pub const fn name(&self) -> &Name {
@@ -217,15 +207,6 @@ mod tests {
                 Err(Failure::Changed(name()).into())
             );
         }
-    }
-
-    #[test]
-    fn a_version_from_after_the_start_is_not_ended() {
-        let (live, mut seen) = ([version(5, "x")], Seen::default());
-        let change = Change::plan(name(), &live, None).unwrap();
-        assert_eq!(change.check_seen(&seen), Err(Failure::Changed(name())));
-        seen.insert(live[0].dot);
-        assert_eq!(change.check_seen(&seen), Ok(()));
     }
 
     #[test]

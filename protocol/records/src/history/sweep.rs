@@ -25,11 +25,11 @@ use super::object_lock::{
 };
 use super::object_version::{Chain, Protection, Versioning};
 use super::policy::FolderEviction;
+use super::restore_point::{RestorePoint, restore_point_lifetime};
 use super::rules::{COST_OF_QUERY, Case, Mandate, Verdict};
 use super::snapshot::Snapshot;
 use super::space::{Scales, Urgency};
 use super::steady_clock::ClockReading;
-use super::thinning::{RestorePoint, restore_point_lifetime};
 use super::timeline::Timeline;
 use super::walk::Walk;
 use super::{Folder, HOUR, MINUTE, later};

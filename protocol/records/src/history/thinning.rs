@@ -15,16 +15,13 @@
 //! [`as_of`](super::as_of) can prove that a name had no file.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 use std::time::Duration;
 
-use kepler_types::access::CallerId;
 use kepler_types::planted::Bug;
-use kepler_types::record::{EncodedRecord, Encoding, MalformedRecord, Record, TooLarge};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
 
+use super::restore_point::restore_point_lifetime;
 use super::{DAY, HOUR, MINUTE, floor, later};
 
 /// The length of an interval, and for how long such intervals are kept.
@@ -82,71 +79,6 @@ pub enum Cause {
     Deleted,
     /// The file got another name.
     Moved,
-}
-
-/// An extra restore point, which makes a restore undoable. Thinning needs only its key.
-///
-/// The fields tell the restore's writes from a mass deletion. Older stored records lack them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RestorePoint {
-    /// The caller that restores.
-    pub by: Option<CallerId>,
-    /// The restore ends only versions that were written after this time. `None` if it ends none.
-    pub back_to: Option<UnixMillis>,
-}
-
-impl Record for RestorePoint {
-    const PREFIX: &'static str = "history/restore-points/";
-    type Key = RestorePointKey;
-}
-
-impl Encoding for RestorePoint {
-    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
-        let mut encoded = EncodedRecord::default();
-        if let Some(by) = &self.by {
-            encoded.set("by", by.as_str())?;
-        }
-        if let Some(back_to) = self.back_to {
-            encoded.set("back-to", back_to.0.to_string())?;
-        }
-        Ok(encoded)
-    }
-
-    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
-        Ok(Self {
-            by: encoded.parse_optional("by")?,
-            back_to: encoded.parse_optional("back-to")?.map(UnixMillis),
-        })
-    }
-}
-
-/// Where and when a [`RestorePoint`] is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestorePointKey {
-    /// A name, a folder with its slash, or nothing for the whole store.
-    pub target: String,
-    /// The versions that were current at this time are kept.
-    pub at: UnixMillis,
-}
-
-impl fmt::Display for RestorePointKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.target, self.at.0)
-    }
-}
-
-impl FromStr for RestorePointKey {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Self, ()> {
-        let (target, at) = text.rsplit_once('@').ok_or(())?;
-        Ok(Self { target: target.to_owned(), at: UnixMillis(at.parse().map_err(drop)?) })
-    }
-}
-
-/// How long a restore point holds under a policy.
-pub fn restore_point_lifetime(keep: Duration) -> Duration {
-    keep.max(DAY)
 }
 
 /// Until when each of a name's `spans` is kept. Those that nothing keeps get the time 0, and live ones the end of time.

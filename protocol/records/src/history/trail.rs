@@ -206,7 +206,7 @@ fn arrives_in(moved: &PastVersion, stay: &[Position]) -> bool {
 }
 
 /// The version that a move of this one wrote.
-fn moved_as(moved: &PastVersion) -> Option<Dot> {
+pub(super) fn moved_as(moved: &PastVersion) -> Option<Dot> {
     if let Why::Moved { dot, .. } = moved.end()?.why { Some(dot) } else { None }
 }
 

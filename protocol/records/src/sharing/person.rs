@@ -185,6 +185,27 @@ impl Person {
     }
 }
 
+/// Applies the difference between `before` and `edited` to a user's `present` grants.
+///
+/// # Errors
+/// The file or folder on which someone else has made another change.
+pub fn apply_edit(present: &[Grant], before: &[Grant], edited: &[Grant]) -> Result<Vec<Grant>, String> {
+    let agree = |one: &[Grant], other: &[Grant], on: &str| {
+        one.iter()
+            .chain(other)
+            .filter(|grant| grant.on == on)
+            .all(|it| one.contains(it) && other.contains(it))
+    };
+    let is_edited = |grant: &&Grant| !agree(before, edited, &grant.on);
+    let mut touched = before.iter().chain(edited).filter(is_edited);
+    if let Some(grant) = touched.find(|it| !agree(present, before, &it.on) && !agree(present, edited, &it.on))
+    {
+        return Err(grant.on.clone());
+    }
+    let untouched = present.iter().filter(|grant| !is_edited(grant));
+    Ok(untouched.chain(edited.iter().filter(is_edited)).cloned().collect())
+}
+
 /// The folders that `grants` are on, each once and in their order.
 pub fn folders_of(grants: &[Grant]) -> Vec<Name> {
     let mut folders = Vec::new();

@@ -108,8 +108,7 @@ impl Sender<'_> {
     }
 
     async fn run_folder_job(&self, from: &str, to: &str) -> Result<()> {
-        let request =
-            FolderRequest { from: self.config.name(from)?, to: self.config.name(to)?, overwrite: false };
+        let request = FolderRequest::new(self.config.name(from)?, self.config.name(to)?);
         let failed = |line| match line {
             FolderLine::Total { failed, .. } => Ok(Some(failed)),
             _ => Ok(None),

@@ -2,8 +2,10 @@
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import { api, ApiError, type Outcome, type Progress } from '$lib/api';
+	import { keptNames } from '$lib/format/history';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
 	import { work } from '$lib/state/work.svelte';
 	import Details from '../Details.svelte';
 	import Dialog from '../Dialog.svelte';
@@ -44,6 +46,7 @@
 			onchange();
 			void quotas.load();
 		}
+		if (outcome?.kept.size) toasts.show(keptNames(outcome.kept));
 		if (!outcome?.failed) onclose();
 	});
 

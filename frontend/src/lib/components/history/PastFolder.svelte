@@ -17,8 +17,8 @@
 	import Problems from './Problems.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 
-	/** `at` is a time or a snapshot, as the API accepts it. `previews` opens the folder's restore at once. */
-	const { prefix, at, previews = false }: { prefix: string; at: string; previews?: boolean } = $props();
+	/** `at` is a time or a snapshot, as the API accepts it. With the key `actor`, the undo of its changes opens at once. */
+	const { prefix, at, actor }: { prefix: string; at: string; actor?: string | undefined } = $props();
 
 	const REFUSALS: Record<string, string> = { 'before-history': 'The history of this folder does not reach back that far', 'history-off': 'History is off' };
 
@@ -28,7 +28,7 @@
 		return { asOf, incomplete, mayBeStale, list: await readPast(prefix, asOf.token, signal) };
 	});
 	const refusal = $derived(past.error instanceof ApiError ? REFUSALS[past.error.kind] : undefined);
-	let restoring = $state<string | null>(untrack(() => (previews && session.may('write', prefix) ? prefix : null)));
+	let restoring = $state<string | null>(untrack(() => (actor !== undefined && session.may('write', prefix) ? prefix : null)));
 
 	onMount(() => past.start());
 
@@ -77,7 +77,7 @@
 	{/if}
 </HistoryPage>
 
-{#if restoring !== null && past.value}<RestoreDialog name={restoring} asOf={past.value.asOf} onclose={() => (restoring = null)} />{/if}
+{#if restoring !== null && past.value}<RestoreDialog name={restoring} asOf={past.value.asOf} actor={restoring === prefix ? actor : undefined} onclose={() => (restoring = null)} />{/if}
 
 <style>
 	.notice a {

@@ -1,10 +1,12 @@
 <!-- Shows what a restore would change, and then runs it. -->
 <script lang="ts">
-	import { onDestroy } from 'svelte';
-	import { api, type AsOf, type Progress, type RestoreAction, type Restored } from '$lib/api';
+	import { onDestroy, untrack } from 'svelte';
+	import { SvelteSet } from 'svelte/reactivity';
+	import { api, ApiError, type AsOf, type Progress, type RestoreAction, type Restored } from '$lib/api';
 	import { count, dateTime, plural } from '$lib/format/format';
-	import { copyName, filesAndFolders, folderTitle, minute, pastHref } from '$lib/format/history';
+	import { copyName, filesAndFolders, folderTitle, keptNames, minute, pastHref } from '$lib/format/history';
 	import { fileHref, folderHref, isFolder, shortName, visible } from '$lib/format/names';
+	import { authors } from '$lib/state/authors.svelte';
 	import { explain } from '$lib/state/explain';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { MOST_EXAMPLES, plan } from '$lib/state/restoring';
@@ -20,9 +22,11 @@
 		name: string;
 		/** The point to go back to. Without it, the folder's trash is restored. */
 		asOf?: AsOf;
+		/** The key whose changes are to be taken back, until the user chooses otherwise. */
+		actor?: string | undefined;
 		onclose: () => void;
 	}
-	const { name, asOf, onclose }: Props = $props();
+	const { name, asOf, actor = '', onclose }: Props = $props();
 	const id = $props.id();
 
 	const KINDS: { action: RestoreAction; tone: string; icon: IconName; words: string }[] = [
@@ -34,18 +38,29 @@
 	const isFile = $derived(name !== '' && !isFolder(name));
 	const copy = $derived(asOf && name !== '' ? copyName(name, asOf.time) : null);
 	let asCopy = $state(false);
-	const to = $derived(asCopy && copy !== null ? copy : undefined);
-	const request = $derived({ name: api.history.folderName(name), as_of: asOf?.token, to });
+	/** The ids of the keys whose changes are taken back, with commas; empty for everyone's. */
+	let by = $state(untrack(() => actor));
+	let removesAdded = $state(false);
+	const callers = new SvelteSet(untrack(() => (actor ? [actor] : [])));
+	const actors = $derived(asOf && !isFile ? authors.grouped(callers) : []);
+	const to = $derived(asCopy && copy !== null && by === '' ? copy : undefined);
+	const request = $derived({ name: api.history.folderName(name), as_of: asOf?.token, to, ...(by === '' ? {} : { by, remove_added: removesAdded }) });
 
 	let examined = $state(0);
 	/** Each choice has its own preview, so that a stale one is never confirmed. */
 	const preview = $derived.by(() => {
 		const asked = request;
-		return new Remote((signal) => plan(asked, (share) => (examined = share), signal));
+		return new Remote(async (signal) => {
+			const found = await plan(asked, (share) => (examined = share), signal);
+			await authors.learn([...callers, ...found.callers]);
+			for (const caller of found.callers) callers.add(caller);
+			return found;
+		});
 	});
 	$effect(() => {
 		examined = 0;
-		return preview.start();
+		const remote = preview;
+		return untrack(() => remote.start());
 	});
 	const kinds = $derived(KINDS.filter(({ action }) => preview.value?.examples[action].length));
 	const isDestructive = $derived(kinds.some(({ action }) => action !== 'create'));
@@ -60,10 +75,12 @@
 		[progress, error] = [{ done: 0, total: 0 }, null];
 		try {
 			const job = { title: `Restoring ${folderTitle(name)}`, trashFolder: asOf ? undefined : name };
-			restored = await work.track(job, () => api.restore.run(request, (now) => (progress = now), abort.signal));
+			const confirmed = { ...request, unchanged_since: preview.value?.cursor };
+			restored = await work.track(job, () => api.restore.run(confirmed, (now) => (progress = now), abort.signal));
 		} catch (e) {
 			if (abort.signal.aborted) toasts.show('The restore was stopped. The files that were restored so far stay restored.');
 			else error = explain(e);
+			if (e instanceof ApiError && e.kind === 'cursor-gone') void preview.load();
 		}
 		progress = null;
 	}
@@ -73,6 +90,7 @@
 	{#if restored}
 		{#if restored.failed > 0}<Problems problems={restored.problems} failed={restored.failed} verb={asOf ? 'restored exactly' : 'restored'} />
 		{:else}<p class="notice tone-good" role="status"><Icon name="check" />The restore is finished.</p>{/if}
+		{#if restored.kept.size > 0}<p class="notice tone-warn break">{keptNames(restored.kept, 'since')}</p>{/if}
 		{#if isFile}
 			{#if isDestructive}<p class="muted">The replaced version is listed on the file's page.</p>{/if}
 		{:else if to === undefined}
@@ -85,7 +103,17 @@
 		</div>
 		<p class="muted">Keep this page open until it has finished.</p>
 	{:else}
-		{#if copy !== null && session.may('write', copy)}
+		{#if actors.length > 0 && to === undefined}
+			<label class="field">
+				<span>Take back</span>
+				<select class="input" value={actors.find(({ ids }) => ids.includes(by.split(',')[0] ?? ''))?.ids.join() ?? ''} onchange={(event) => (by = event.currentTarget.value)}>
+					<option value="">Everyone's changes</option>
+					{#each actors as { label, ids } (label)}<option value={ids.join()}>Only the changes of {label}</option>{/each}
+				</select>
+			</label>
+			{#if by !== ''}<label class="choice"><input type="checkbox" bind:checked={removesAdded} />Also delete the files that they added</label>{/if}
+		{/if}
+		{#if by === '' && copy !== null && session.may('write', copy)}
 			<fieldset>
 				<legend class="hidden">Where to restore</legend>
 				<label class="choice"><input type="radio" name="{id}-where" value={false} bind:group={asCopy} />Restore in place</label>
@@ -100,7 +128,7 @@
 				<progress aria-label="Checking" value={examined}></progress>
 			</div>
 		{:else}
-			{@const { totals, examples, failure, endsLinks } = preview.value}
+			{@const { totals, examples, failure, endsLinks, kept } = preview.value}
 			{#each kinds as { action, tone, icon, words } (action)}
 				{@const { files, folders } = totals[action]}
 				<details class="tone-{tone}" open={files + folders <= 5}>
@@ -114,6 +142,7 @@
 				{#if !failure}<p role="status">Nothing would change.</p>{/if}
 			{/each}
 			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored{asOf ? ' exactly' : ''}. {visible(`${failure.name}: ${explain(failure.problem)}`)}</p>{/if}
+			{#if kept.size > 0}<p class="notice tone-warn break">{keptNames(kept, 'by someone else afterwards')}</p>{/if}
 			{#if endsLinks && kinds.length > 0}<p class="notice tone-warn">Share links to this folder will stop working, also if you undo the restore.</p>{/if}
 			{#if isDestructive}<p class="muted">You can undo this: everything that is replaced or deleted stays in the history.</p>{/if}
 		{/if}

@@ -16,7 +16,7 @@
 
 	const MOST_SUBFOLDERS = 8;
 
-	const usage = new Remote((signal) => api.history.usage(prefix, signal));
+	const usage = new Remote(async (signal) => ({ cursor: await api.cursor(signal), folders: await api.history.usage(prefix, signal) }));
 	const setOn = $derived(api.history.prefixOf(policy.set_on ?? '/'));
 	let editing = $state(false);
 	let purging = $state(false);
@@ -32,7 +32,7 @@
 		{#if session.may('admin', prefix)}<button class="button small" onclick={() => (editing = true)}>Change…</button>{/if}
 	</header>
 	<Loaded remote={usage}>
-		{#snippet children([total, ...subfolders])}
+		{#snippet children({ folders: [total, ...subfolders] })}
 			{@const listed = largest(subfolders)}
 			<div class="body grid">
 				<dl class="facts">
@@ -66,7 +66,7 @@
 {#if purging}
 	<DestroyDialog
 		title="Delete the history of {folderTitle(prefix)}?"
-		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(prefix), scope: 'history' }, onProgress)}
+		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(prefix), scope: 'history', unchanged_since: usage.value?.cursor }, onProgress)}
 		onchange={() => void usage.load()}
 		onclose={() => (purging = false)}
 	>

@@ -29,18 +29,19 @@
 	const NOTHING: TrashEntries = { entries: [], next: null, byFolder: false };
 
 	const trash = new Remote(async (signal) => {
-		const policy = await api.history.policy(prefix, undefined, signal);
+		const [policy, cursor] = await Promise.all([api.history.policy(prefix, undefined, signal), api.cursor(signal)]);
 		const list = policy.reaches_back_to ? await readTrash(prefix, signal) : NOTHING;
 		void authors.learn(list.entries.map(({ ended }) => ended?.by));
-		return { policy, list };
+		return { policy, list, cursor };
 	});
 	const reload = () => void trash.load();
 	const hasEntries = $derived(!!trash.value?.list.entries.length);
 
 	/** The folder whose trash is being restored. */
 	let restoring = $state<string | null>(null);
-	/** The file, or the folder whose trash, is being deleted for ever. */
-	let purging = $state.raw<Entry | null>(null);
+	/** The file, or the folder whose trash, is being deleted for ever. The cursor is that of the list which the user saw. */
+	let purging = $state.raw<(Entry & { cursor: string | undefined }) | null>(null);
+	const purge = (entry: Entry) => (purging = { ...entry, cursor: trash.value?.cursor });
 	let wanted = $state('');
 
 	onMount(() => {
@@ -80,10 +81,10 @@
 <HistoryPage {prefix} title={prefix === '' ? 'Trash' : `Trash of ${shortName(prefix)}`}>
 	{#snippet actions()}
 		{#if hasEntries && session.may('write', prefix) && session.may('read', prefix)}<button class="button" onclick={() => (restoring = prefix)}><Icon name="restore" />Restore all…</button>{/if}
-		{#if hasEntries && session.mayPurge(prefix)}<button class="button danger" onclick={() => (purging = { name: prefix })}><Icon name="trash" />Empty trash…</button>{/if}
+		{#if hasEntries && session.mayPurge(prefix)}<button class="button danger" onclick={() => purge({ name: prefix })}><Icon name="trash" />Empty trash…</button>{/if}
 	{/snippet}
 	<Loaded remote={trash}>
-		{#snippet children({ policy, list })}
+		{#snippet children({ policy, list, cursor })}
 			{#if isKept(policy)}
 				<p class="muted">
 					Deleted files stay here for {period(policy.keep_secs)}.
@@ -110,8 +111,8 @@
 						href={trashHref}
 						{describe}
 						onrestore={restore}
-						onpurge={(entry) => (purging = entry)}
-						onmore={() => void trash.load(async (signal) => ({ policy, list: await readTrash(prefix, signal, list) }))}
+						onpurge={purge}
+						onmore={() => void trash.load(async (signal) => ({ policy, cursor, list: await readTrash(prefix, signal, list) }))}
 					>
 						{#snippet empty()}<Icon name="trash" size={34} /><strong>The trash is empty</strong>{/snippet}
 					</EntryList>
@@ -132,11 +133,11 @@
 {/if}
 
 {#if purging}
-	{@const { name, file } = purging}
+	{@const { name, file, cursor } = purging}
 	<DestroyDialog
 		title={file ? `Delete ${shortName(name)} for ever?` : `Empty the trash${name ? ` of ${shortName(name)}` : ''}?`}
 		subject={shortName(name)}
-		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(name), scope: 'trash' }, onProgress)}
+		destroy={(onProgress) => api.history.purge({ name: api.history.folderName(name), scope: 'trash', unchanged_since: cursor }, onProgress)}
 		onchange={reload}
 		onclose={() => (purging = null)}
 	>

@@ -42,6 +42,8 @@
 	let sharesHome = $state(before.shares_home);
 	let isAdmin = $state(before.grants.some(isAdminGrant));
 	const submission = new Submission();
+	const chosenGrants = (): Grant[] => [...toGrants(rows), ...(isAdmin ? grant('admin', '') : [])];
+	const shownGrants = JSON.stringify(chosenGrants());
 
 	const readable = $derived(rows.filter((row) => hasRight(row, 'read')));
 	const sharesAll = $derived(readable.every((row) => hasRight(row, 'share')));
@@ -49,9 +51,12 @@
 	const setSharesAll = (isGiven: boolean) => readable.forEach((row) => setRight(row, 'share', isGiven));
 
 	const onsubmit = submission.handler(async () => {
-		const permissions = { grants: [...toGrants(rows), ...(isAdmin ? grant('admin', '') : [])], shares_home: sharesHome };
+		const permissions = { grants: chosenGrants(), shares_home: sharesHome };
 		if (user) {
-			const note = describeNewFolders(await api.users.update(user.name, permissions));
+			// Others may have changed the rest while the dialog was open.
+			const isEdited = JSON.stringify(permissions.grants) !== shownGrants;
+			const change = { ...(isEdited ? { grants: permissions.grants, grants_before: before.grants } : {}), ...(sharesHome === before.shares_home ? {} : { shares_home: sharesHome }) };
+			const note = describeNewFolders(await api.users.update(user.name, change));
 			if (note) toasts.show(note);
 			return onsaved();
 		}

@@ -16,7 +16,7 @@
 </script>
 
 {#key prefix}
-	{#if at}{#key at}<PastFolder {prefix} {at} previews={page.url.searchParams.has('restore')} />{/key}
+	{#if at}{#key at}<PastFolder {prefix} {at} actor={page.url.searchParams.get('restore') ?? undefined} />{/key}
 	{:else if page.url.searchParams.has('trash')}<TrashView {prefix} />
 	{:else if page.url.searchParams.has('history')}<HistoryView {prefix} />
 	{:else if page.url.searchParams.has('recent')}<RecentView />

@@ -40,6 +40,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (LeftOut, &["LinkSelection", "EditorSaves", "FormerKey", "TypedPassword", "SignInIssuer"]),
     // History is not backed up.
     (LeftOut, &["Snapshot", "RestorePoint", "Eviction", "FolderEviction", "Author", "CallerDeletions"]),
+    (LeftOut, &["FolderMove"]),
     // Work in progress.
     (
         LeftOut,

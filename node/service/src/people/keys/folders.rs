@@ -8,10 +8,10 @@ use std::time::Duration;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
+use kepler_records::folder::move_quota;
 use kepler_records::sharing::SharedFolder;
 use kepler_store::{Select, Store};
 use kepler_types::name::Name;
-use kepler_types::quota::QuotaLimit;
 use kepler_types::record::EncodedRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
@@ -78,13 +78,8 @@ impl SharedFolders {
     pub(crate) async fn move_quotas(&self, from: &Name, to: &Name) -> Result<(), WriteError> {
         for folder in self.shared_folders(|folder| folder.is_within(to.as_str())).await? {
             let source = format!("{from}{}", &folder.name().as_str()[to.as_str().len()..]);
-            if let Some(left) = folder.former.last().filter(|left| left.name.as_str() == source)
-                && let Some(quota) = self.records.get::<QuotaLimit>(&left.name).await?
-            {
-                let bytes = quota.value.0;
-                let keep_or_set = move |there: Option<QuotaLimit>| Ok(there.or(Some(QuotaLimit(bytes))));
-                self.procedures.update(folder.name().clone(), keep_or_set).await?;
-                self.records.delete::<QuotaLimit>(&left.name).await?;
+            if let Some(left) = folder.former.last().filter(|left| left.name.as_str() == source) {
+                self.procedures.run(move_quota(left.name.clone(), folder.name().clone()), None).await?;
             }
         }
         Ok(())

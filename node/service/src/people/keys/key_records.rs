@@ -4,6 +4,7 @@
 
 mod temporary;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,6 +67,23 @@ impl KeyRecords {
     pub(super) async fn keys_of(&self, user: &KeyId) -> Result<Vec<Key>, ReadError> {
         let keys = self.records.scan::<Key>().await?.records.into_iter().map(|stored| stored.value);
         Ok(keys.filter(|key| key.owner.as_ref().is_some_and(|owner| owner.id == *user)).collect())
+    }
+
+    /// The ids of all keys and links that the user with this id has or had.
+    pub(crate) async fn all_ids_of(&self, user: &KeyId) -> Result<Vec<KeyId>, ReadError> {
+        let former = self.records.scan::<FormerKey>().await?.records.into_iter();
+        let former = former.filter(|stored| stored.value.0 == *user).map(|stored| stored.key);
+        Ok(self.keys_of(user).await?.into_iter().map(|key| key.id).chain(former).collect())
+    }
+
+    /// The ids of the access keys with this name, deleted ones too.
+    pub(crate) async fn ids_named(&self, name: &str) -> Result<Vec<KeyId>, ReadError> {
+        let present = self.records.scan::<Key>().await?.records.into_iter();
+        let present = present.filter(|stored| stored.value.name == name).map(|stored| stored.key);
+        let deleted = self.records.scan::<Author>().await?.records.into_iter();
+        let deleted = deleted.filter(|stored| stored.value.0 == name).map(|stored| stored.key);
+        let ids: BTreeSet<KeyId> = present.chain(deleted).filter(|id| id.kind() == KeyKind::Key).collect();
+        Ok(ids.into_iter().collect())
     }
 
     /// What history calls a key, also a deleted one.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kepler_records::sharing::person::caseless;
 use kepler_store::Store;
-use kepler_types::access::{Owner, User, UserName};
+use kepler_types::access::{KeyId, Owner, User, UserName};
 
 use super::passwords::Passwords;
 use crate::storage::{Names, Procedures, Records};
@@ -48,6 +48,11 @@ impl Users {
             .await?
             .map(|stored| stored.value)
             .filter(|user| !user.is_removed))
+    }
+
+    /// The id of the user who has this name, or had it last.
+    pub(crate) async fn id_of(&self, name: &UserName) -> Result<Option<KeyId>, ReadError> {
+        Ok(self.records.get_local::<User>(&self.key_of(name).await?).await?.map(|stored| stored.value.id))
     }
 
     /// A user, read from this node's catalog.

@@ -12,6 +12,7 @@ use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
 use super::loss::Loss;
+use super::restores::Restores;
 use crate::history::{DAY, ancestors, later, millis};
 
 /// The most deletions that a caller's record keeps: the newest.
@@ -30,7 +31,7 @@ pub struct CallerDeletions {
     /// The result of [`describe_caller`], which outlasts the key's revocation.
     #[n(0)]
     pub author: String,
-    /// Oldest first. They began at least a day apart.
+    /// Oldest first. Each began after the previous one was undone, or at least a day after it began.
     #[n(1)]
     deletions: Vec<Deletion>,
 }
@@ -60,28 +61,31 @@ struct Deletion {
     began: UnixMillis,
     #[n(1)]
     parts: Vec<FolderPart>,
+    /// Set once later losses have found it undone. They begin a new deletion.
+    #[n(2)]
+    undone_at: Option<UnixMillis>,
 }
 
 /// The losses in one top-level folder. The fields are those of [`AffectedFolder`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct FolderPart {
+pub(super) struct FolderPart {
     /// Empty for the whole store.
     #[n(0)]
-    folder: String,
+    pub folder: String,
     #[n(1)]
     files: u64,
     #[n(2)]
     has_deleted: bool,
     #[n(3)]
-    has_overwritten: bool,
+    pub has_overwritten: bool,
     #[n(4)]
-    restore_to: UnixMillis,
+    pub restore_to: UnixMillis,
     #[n(5)]
     undo_until: UnixMillis,
     /// The time of the last loss that `files` includes.
     #[n(6)]
-    counted_to: UnixMillis,
+    pub counted_to: UnixMillis,
 }
 
 /// The losses that one node has of a part.
@@ -105,6 +109,7 @@ impl CallerDeletions {
             if theirs.files() > ours.files() {
                 ours.parts.clone_from(&theirs.parts);
             }
+            ours.undone_at = ours.undone_at.or(theirs.undone_at);
         }
         self.keep_newest();
     }
@@ -114,12 +119,21 @@ impl CallerDeletions {
         &self,
         caller: &CallerId,
         now: UnixMillis,
+        restores: &Restores,
         is_visible: impl Fn(&str, UnixMillis) -> bool,
     ) -> Vec<MassDeletion> {
         let mut listed = Vec::new();
-        for deletion in self.deletions.iter().filter(|deletion| now < later(deletion.began, LISTED_FOR)) {
-            let is_shown =
-                |part: &&FolderPart| now < part.undo_until && is_visible(&part.folder, part.restore_to);
+        let mut previous_undone_at = None;
+        for deletion in &self.deletions {
+            if deletion.undone_at.is_some() || now >= later(deletion.began, LISTED_FOR) {
+                previous_undone_at = deletion.undone_at;
+                continue;
+            }
+            let is_shown = |part: &&FolderPart| {
+                now < part.undo_until
+                    && restores.undone_at(caller, part).is_none()
+                    && is_visible(&part.folder, part.restore_to)
+            };
             let mut folders: Vec<AffectedFolder> =
                 deletion.parts.iter().filter(is_shown).map(FolderPart::info).collect();
             folders.sort_by_key(|folder| Reverse(folder.files));
@@ -128,6 +142,7 @@ impl CallerDeletions {
                     key: caller.clone(),
                     author: self.author.clone(),
                     began_at: deletion.began,
+                    previous_undone_at,
                     folders,
                 });
             }
@@ -138,6 +153,20 @@ impl CallerDeletions {
     /// Whether the record can be deleted.
     pub fn has_expired(&self, now: UnixMillis) -> bool {
         self.deletions.iter().all(|deletion| now >= later(deletion.began, LISTED_FOR))
+    }
+
+    /// Closes the deletions that restores have taken back in all their folders.
+    pub(super) fn close_undone(&mut self, caller: &CallerId, restores: &Restores) {
+        for deletion in self.deletions.iter_mut().filter(|deletion| deletion.undone_at.is_none()) {
+            let times: Option<Vec<UnixMillis>> =
+                deletion.parts.iter().map(|part| restores.undone_at(caller, part)).collect();
+            deletion.undone_at = times.and_then(|times| times.into_iter().max());
+        }
+    }
+
+    /// Whether a loss at this time belongs to a closed deletion.
+    pub(super) fn is_undone(&self, time: UnixMillis) -> bool {
+        self.deletions.iter().any(|deletion| deletion.undone_at.is_some() && deletion.takes(time))
     }
 
     /// Adds losses, oldest first, each with the end of its history. They may include those that are counted already.
@@ -163,13 +192,12 @@ impl CallerDeletions {
         self.keep_newest();
     }
 
-    /// The deletion that began within a day of `time`. It is added if there is none.
+    /// The deletion that [takes](Deletion::takes) a loss at `time`. It is added if there is none.
     fn index_of_day(&mut self, time: UnixMillis) -> usize {
-        let found =
-            self.deletions.iter().position(|deletion| deletion.began.0.abs_diff(time.0) < millis(DAY));
+        let found = self.deletions.iter().position(|deletion| deletion.takes(time));
         found.unwrap_or_else(|| {
             let index = self.deletions.partition_point(|deletion| deletion.began < time);
-            self.deletions.insert(index, Deletion { began: time, parts: Vec::new() });
+            self.deletions.insert(index, Deletion { began: time, parts: Vec::new(), undone_at: None });
             index
         })
     }
@@ -180,6 +208,11 @@ impl CallerDeletions {
 }
 
 impl Deletion {
+    /// Whether a loss at this time belongs to it: it began within a day, and had not been undone.
+    fn takes(&self, time: UnixMillis) -> bool {
+        self.began.0.abs_diff(time.0) < millis(DAY) && self.undone_at.is_none_or(|undone| time <= undone)
+    }
+
     fn files(&self) -> u64 {
         self.parts.iter().map(|part| part.files).sum()
     }

@@ -16,9 +16,9 @@ use kepler_types::version::{Dot, Version};
 use super::THRESHOLD;
 use super::loss::{ChangedFile, Loss, root_of};
 use super::record::CallerDeletions;
+use super::restores::Restores;
 use crate::history::policy::Policies;
-use crate::history::thinning::{RestorePoint, RestorePointKey};
-use crate::history::{DAY, HOUR, MINUTE, ancestors, later};
+use crate::history::{DAY, HOUR, MINUTE, later};
 
 /// A caller is judged once it has paused for this long, so that the first count is usually the final one.
 const QUIET: Duration = Duration::from_secs(10);
@@ -48,8 +48,7 @@ pub struct LossTally {
 #[derive(Debug)]
 pub struct Exemptions {
     policies: Policies,
-    /// By their targets, each with its start.
-    restores: BTreeMap<String, Vec<(UnixMillis, RestorePoint)>>,
+    restores: Restores,
     since: UnixMillis,
 }
 
@@ -118,6 +117,8 @@ impl LossTally {
             tally.losses.values().filter(|tallied| tallied.copy.is_none()).map(|tallied| &tallied.loss);
         let mut counted: Vec<(&Loss, UnixMillis)> =
             unpaired.filter_map(|loss| Some((loss, exemptions.undo_until(caller, loss)?))).collect();
+        record.close_undone(caller, &exemptions.restores);
+        counted.retain(|(loss, _)| !record.is_undone(loss.at));
         counted.sort_by_key(|(loss, _)| loss.at);
         let mut in_bulk = Vec::new();
         let mut taken = 0;
@@ -163,8 +164,11 @@ impl LossTally {
     fn add_loss(&mut self, now: Instant, caller: &CallerId, loss: Loss) {
         let arrival = self.arrival(now, loss_bytes(&loss.name));
         let tally = self.of(caller);
-        // A file counts once, however often it is saved.
-        if tally.losses.get(&loss.name).is_none_or(|known| loss.at > later(known.loss.at, HOUR)) {
+        // A file counts once, however often it is saved, unless its content has come back in between.
+        let is_new = |known: &Loss| {
+            loss.at > later(known.at, HOUR) || loss.root == known.root && loss.written_at > known.at
+        };
+        if tally.losses.get(&loss.name).is_none_or(|known| is_new(&known.loss)) {
             tally.losses.insert(loss.name.clone(), TalliedLoss { loss, arrival, copy: None });
             tally.note_change(now);
         }
@@ -231,15 +235,7 @@ impl CallerTally {
 
 impl Exemptions {
     /// Losses before `since` do not count. A new node receives them without the copies that made up for them.
-    pub fn new(
-        policies: Policies,
-        points: impl IntoIterator<Item = (RestorePointKey, RestorePoint)>,
-        since: UnixMillis,
-    ) -> Self {
-        let mut restores = BTreeMap::<String, Vec<_>>::new();
-        for (key, point) in points {
-            restores.entry(key.target).or_default().push((key.at, point));
-        }
+    pub const fn new(policies: Policies, restores: Restores, since: UnixMillis) -> Self {
         Self { policies, restores, since }
     }
 
@@ -248,21 +244,8 @@ impl Exemptions {
         // History under an undecodable policy does not expire until an admin has looked at it.
         let keep =
             self.policies.effective(loss.name.as_str(), loss.at).map_or(DAY, |policy| policy.keep.keep);
-        let counts = loss.at >= self.since && !keep.is_zero() && !self.is_of_restore(caller, loss);
+        let counts = loss.at >= self.since && !keep.is_zero() && !self.restores.have_caused(caller, loss);
         counts.then(|| later(loss.intact_at, keep))
-    }
-
-    /// A restore ends only what was written between the time that it goes back to and its start. So it hides no later
-    /// deletion of the files that it has left alone or brought back.
-    fn is_of_restore(&self, caller: &CallerId, loss: &Loss) -> bool {
-        let name = loss.name.as_str();
-        let mut restores =
-            ancestors(name).chain([name]).filter_map(|target| self.restores.get(target)).flatten();
-        restores.any(|(began, point)| {
-            point.by.as_ref() == Some(caller)
-                && point.back_to.is_some_and(|back_to| (back_to..=*began).contains(&loss.written_at))
-                && (*began..later(*began, DAY)).contains(&loss.at)
-        })
     }
 }
 

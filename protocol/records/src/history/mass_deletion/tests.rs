@@ -14,10 +14,10 @@ use kepler_types::version::Version;
 
 use super::record::{MAX_DELETIONS, MAX_FOLDERS};
 use super::tally::{ENTRY_BYTES, MAX_BYTES};
-use super::{CallerDeletions, ChangedFile, Exemptions, LossTally, THRESHOLD};
+use super::{CallerDeletions, ChangedFile, Exemptions, LossTally, Restores, THRESHOLD};
 use crate::history::as_of::tests::version;
 use crate::history::policy::Policies;
-use crate::history::thinning::{RestorePoint, RestorePointKey};
+use crate::history::restore_point::{RestorePoint, RestorePointKey, UndoneChanges};
 use crate::history::{DAY, HOUR, MINUTE, later};
 
 const OWNER: CallerId = CallerId::Root;
@@ -98,7 +98,7 @@ impl Home {
     }
 
     fn begin_restore(&mut self, by: &CallerId, back_to: UnixMillis) {
-        let point = RestorePoint { by: Some(by.clone()), back_to: Some(back_to) };
+        let point = RestorePoint { by: Some(by.clone()), back_to: Some(back_to), undone: None };
         let stored = RestorePoint::decode(&point.encode().unwrap()).unwrap();
         self.restores.push((RestorePointKey { target: "photos/".to_owned(), at: self.wall }, stored));
     }
@@ -119,7 +119,7 @@ impl Home {
         }
         let default = DefaultHistory { days: self.history_days, since: UnixMillis(0) };
         let policies = Policies::new(Some(default), Scan::default(), &Scan::default());
-        let exemptions = Exemptions::new(policies, self.restores.clone(), self.joined_at);
+        let exemptions = Exemptions::new(policies, Restores::new(self.restores.clone()), self.joined_at);
         for caller in self.tally.due(self.now()) {
             self.tally.judge(&caller, &exemptions, self.records.entry(caller.to_string()).or_default());
         }
@@ -128,7 +128,8 @@ impl Home {
 
     fn listed(&self) -> Vec<MassDeletion> {
         let of_caller = |(caller, record): (&String, &CallerDeletions)| {
-            record.list(&caller.parse().unwrap(), self.wall, |_, _| true)
+            record
+                .list(&caller.parse().unwrap(), self.wall, &Restores::new(self.restores.clone()), |_, _| true)
         };
         self.records.iter().flat_map(of_caller).collect()
     }
@@ -162,6 +163,37 @@ fn a_mass_deletion_has_its_caller_folder_count_and_times() {
     assert_eq!(home.check(), NONE);
     assert!(!home.records["anyone"].has_expired(home.wall));
     assert!(home.records["anyone"].has_expired(later(home.wall, 23 * DAY)));
+}
+
+#[test]
+fn a_deletion_goes_once_it_is_undone_and_returns_if_the_key_deletes_again() {
+    let mut home = Home::with_photos(250);
+    let before = home.wall;
+    let photos = home.live.clone();
+    (0..250).for_each(|n| home.delete(&APP, &photo(n)));
+    assert_eq!(home.check(), [250]);
+
+    let undone_at = home.wall;
+    home.begin_restore(&CallerId::Root, before);
+    for (name, photo) in photos {
+        let restored = Version { content: photo.content, ..home.write(&CallerId::Root, &name, "") };
+        home.live.insert(name, restored);
+    }
+    assert_eq!(home.check(), [250], "the restore has not finished");
+    home.restores[0].1.undone = Some(UndoneChanges::Of(vec![CallerId::Root]));
+    assert_eq!(home.check(), [250], "it has taken back the changes of another key");
+    home.restores[0].1.undone = Some(UndoneChanges::Of(vec![APP]));
+    assert_eq!(home.check(), NONE);
+
+    let first_record = home.records["anyone"].clone();
+    (0..10).for_each(|n| home.delete(&APP, &photo(n)));
+    assert_eq!(home.check(), NONE, "ten files are no mass deletion");
+    (10..220).for_each(|n| home.delete(&APP, &photo(n)));
+    assert_eq!(home.check(), [220]);
+    assert_eq!(home.listed()[0].previous_undone_at, Some(undone_at));
+    let mut merged = first_record;
+    merged.merge(&home.records["anyone"]);
+    assert_eq!(merged, home.records["anyone"]);
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl<P: Process> Run<P> {
     fn begin_job(&mut self, host: Host, work: FolderWork, asked_at: Instant) {
         let node = &self.world.nodes[host.place];
         let seen = node.process.as_ref().map(Process::seen).unwrap_or_default();
-        let begin = Begin::new(self.procedures.random.u128(..), node.id, work.clone(), seen);
+        let begin = Begin::new(self.procedures.random.u128(..), node.id, work.clone(), seen, None);
         let (name, seen_at) = (begin.name().clone(), self.now());
         let request =
             Request { work, asked_at, seen_at, has_begun: false, is_ending: false, has_failures: false };

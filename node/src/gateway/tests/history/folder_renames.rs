@@ -1,0 +1,106 @@
+//! Trash, history and quota follow the rename of a folder.
+
+use super::*;
+
+#[tokio::test]
+async fn the_trash_follows_two_renames_and_is_restored_under_the_new_name() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    for name in ["a/live", "a/one", "a/sub/three", "a/two"] {
+        api.put(name, name).await;
+    }
+    api.delete("a/one").await;
+    api.delete("a/sub/three").await;
+    api.move_folder("a/", "b/").await;
+    api.delete("b/two").await;
+    api.move_folder("b/", "c/").await;
+    api.put("a/later", "of another folder").await;
+    api.delete("a/later").await;
+
+    assert_eq!(api.names("/v1/trash?prefix=c/").await, ["c/one", "c/sub/three", "c/two"]);
+    assert_eq!(api.names("/v1/trash?prefix=c/&delimiter=/").await, ["c/one", "c/sub/", "c/two"]);
+    assert_eq!(api.names("/v1/trash?prefix=").await, ["a/later", "c/one", "c/sub/three", "c/two"]);
+    let version = text(&api.get("/v1/versions/c/one").await.json()["versions"][0]["version"]);
+    assert_eq!(api.get(&format!("/v1/files/c/one?version={version}")).await.body, b"a/one");
+    assert_eq!(api.restore(json!({ "name": "c/one" })).await, [1, 0, 0, 0, 0]);
+    assert_eq!(api.restore(json!({ "name": "c/" })).await, [2, 0, 0, 0, 0]);
+    assert_eq!(gateway.node.names().await, ["c/live", "c/one", "c/sub/three", "c/two"]);
+    assert_eq!(api.names("/v1/trash?prefix=c/&delimiter=/").await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_purge_reaches_the_old_name_but_not_the_next_folder_there() {
+    for scope in ["trash", "history"] {
+        let gateway = gateway(Anonymous::None).await;
+        let api = Api::root(&gateway);
+        for folder in ["the first", "the second"] {
+            api.put("a/live", folder).await;
+            api.put(&format!("a/{}", folder.len()), folder).await;
+            api.delete(&format!("a/{}", folder.len())).await;
+            api.move_folder("a/", &format!("{}/", &folder[4..])).await;
+        }
+        api.lines("/v1/purge", json!({ "name": "first/", "scope": scope })).await;
+        assert_eq!(api.names("/v1/trash?prefix=").await, ["second/10"], "{scope}");
+    }
+}
+
+#[tokio::test]
+async fn a_key_for_the_new_name_sees_no_trash_and_no_past_from_the_old_one() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("private/live", "live").await;
+    let secret = api.put("private/secret", "secret").await;
+    let then = instant().await;
+    api.delete("private/secret").await;
+    api.move_folder("private/", "shared/sub/").await;
+    let key = api.with_key("key", &["admin"], "shared/").await;
+    assert_eq!(key.names("/v1/trash?prefix=shared/").await, [""; 0]);
+    assert_eq!(key.names(&format!("/v1/files?prefix=shared/sub/&as_of={then}")).await, [""; 0]);
+    assert_eq!(key.get(&format!("/v1/files/shared/sub/secret?version={secret}")).await.status, 404);
+    assert_eq!(key.get("/v1/folder-moves").await.json()["moves"], json!([]));
+    key.lines("/v1/purge", json!({ "name": "shared/", "scope": "history" })).await;
+    assert_eq!(api.names("/v1/trash?prefix=shared/").await, ["shared/sub/secret"]);
+    assert_eq!(api.get("/v1/folder-moves").await.json()["moves"][0]["to"], "shared/sub/");
+}
+
+#[tokio::test]
+async fn a_renamed_folder_is_listed_and_restored_as_it_was_before_the_rename() {
+    for by_key in [false, true] {
+        let gateway = gateway(Anonymous::None).await;
+        let api = Api::root(&gateway);
+        let app = api.with_key("key", &["read", "write"], "trip/").await;
+        for name in ["trip/deleted", "trip/same", "trip/spoiled"] {
+            api.put(name, "good").await;
+        }
+        let then = instant().await;
+        app.delete("trip/deleted").await;
+        app.put("trip/spoiled", "bad").await;
+        app.put("trip/added", "bad").await;
+        api.move_folder("trip/", "rome/").await;
+
+        let names = ["rome/deleted", "rome/same", "rome/spoiled"];
+        assert_eq!(api.names(&format!("/v1/files?prefix=rome/&as_of={then}")).await, names);
+        assert_eq!(api.get(&format!("/v1/files/rome/spoiled?as_of={then}")).await.body, b"good");
+        let request =
+            json!({ "name": "rome/", "as_of": then, "by": by_key.then(|| app.id()), "remove_added": by_key });
+        assert_eq!(api.restore(request).await, [1, 1, 1, u64::from(!by_key), 0]);
+        assert_eq!(gateway.node.names().await, names);
+        assert_eq!(gateway.node.text("rome/spoiled").await, "good");
+    }
+}
+
+#[tokio::test]
+async fn a_quota_follows_a_rename_but_does_not_limit_a_folder_that_it_is_merged_into() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let limited = async || -> Vec<String> {
+        items(&api.get("/v1/quotas").await.json()["quotas"]).iter().map(|it| text(&it["folder"])).collect()
+    };
+    api.put("a/sub/x", "x").await;
+    api.put("c/sub/y", "y").await;
+    assert!(api.send("PUT /v1/quotas/a/sub/", r#"{"bytes": 1000}"#).await.status < 300);
+    api.move_folder("a/", "b/").await;
+    assert_eq!(limited().await, ["b/sub/"]);
+    api.move_folder("b/", "c/").await;
+    assert_eq!(limited().await, ["b/sub/"]);
+}
