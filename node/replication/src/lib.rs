@@ -27,7 +27,7 @@ use kepler_base::tasks::Tasks;
 use kepler_base::telemetry::Metrics;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::council::PendingRemovals;
-use kepler_chunks::health;
+use kepler_health as health;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
 use kepler_types::fitness::{Fitness, Patience};

@@ -1,4 +1,4 @@
-//! Operating the cluster. [`Cluster`] reports its members, status and health, and runs the commands that change membership.
+//! Operating the cluster. [`Cluster`] reports its members and status, and runs the commands that change membership.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -7,20 +7,13 @@
 //! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
 //! | `room` | the free space, and whether the other members can hold the data of one that goes |
 //! | `operations` | locate, verify, scrub, repair and disks |
-//! | `summary`, `after_reset` | the facts behind the owner's summary |
-//! | `alerts`, `health_watch` | messages and events about health |
-//! | `failed_reads` | the reads that failed while health was gathered |
 //! | `forgotten` | the secrets that forgotten machines know |
 //! | `address` | the address that people are given at home |
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
 pub(crate) mod address;
-pub(crate) mod after_reset;
-pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
-mod failed_reads;
 mod forgotten;
-pub(crate) mod health_watch;
 pub(crate) mod https;
 pub(crate) mod invitations;
 pub(crate) mod lock_out;
@@ -28,7 +21,6 @@ pub(crate) mod operations;
 mod redundancy;
 mod release;
 mod room;
-mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,13 +28,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream;
-use kepler_alerts::records::Alert;
 use kepler_api as api;
 use kepler_api::wire::{Answer, Question, Told};
 use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
-use kepler_chunks::health;
-use kepler_chunks::health::{Facts, NodeReport, Onsets, RemovalRisk};
+use kepler_health as health;
+use kepler_health::{NodeReport, Onsets, RemovalRisk};
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
@@ -60,32 +51,29 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::address::ClusterAddress;
-use self::alerts::Alerts;
 use self::dynamic_dns::DynamicDns;
-use self::failed_reads::FailedReads;
 use self::forgotten::ForgottenMachines;
 use self::https::Https;
 use self::invitations::Invitations;
 use self::lock_out::{LockOutCoordinator, LockOutRounds};
 use self::operations::Operations;
-use crate::history::HistoryServices;
 use crate::people::keys::Secrets;
 use crate::people::{PeopleServices, Syncs};
 use crate::storage::recoder::not_followed;
 use crate::storage::{Members, Records, Responder, Storage};
-use crate::{EventStream, OperatorError, ReadError, backups};
+use crate::{EventStream, OperatorError, ReadError};
 
 /// How long a health check waits for members that are still comparing their inventories.
-const COMPARISON: Duration = Duration::from_secs(3);
+pub(crate) const COMPARISON: Duration = Duration::from_secs(3);
 
 /// How long `forget` waits for the members' vote before it answers that the removal is pending.
 const REMOVED_WITHIN: Duration = Duration::from_secs(8);
 
 /// How long gossip has to report when it last heard each member.
-const HEARD_WITHIN: Duration = Duration::from_millis(500);
+pub(crate) const HEARD_WITHIN: Duration = Duration::from_millis(500);
 
 /// The most members that a request for the cluster's state asks what they store.
-const REFRESHED_AT_ONCE: usize = 16;
+pub(crate) const REFRESHED_AT_ONCE: usize = 16;
 
 /// How often a request for the status checks whether the disk has stalled.
 const STALL_CHECK: Duration = Duration::from_millis(500);
@@ -95,13 +83,6 @@ const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
 
 /// Why a node with an unset clock is not ready.
 const CLOCK_UNSET: &str = "its clock is not set (it shows a date before 1975), so it cannot connect to other nodes: enable time synchronization";
-
-/// Why a node whose id is taken is not admitted.
-const ID_IN_USE: &str =
-    "its NODE_ID is in use by a live node with another identity: choose another, or stop that node";
-
-/// For how long that is reported after a member said so.
-const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
 
 /// The last contact with a member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -120,14 +101,13 @@ pub(crate) struct ClusterServices {
     pub lock_out: Arc<LockOutCoordinator>,
     pub lock_out_rounds: Arc<LockOutRounds>,
     pub operations: Operations,
-    pub alerts: Arc<Alerts>,
     pub https: Arc<Https>,
     pub address: Arc<ClusterAddress>,
     pub dynamic_dns: Arc<DynamicDns>,
 }
 
 impl ClusterServices {
-    pub fn new(storage: &Storage, people: &PeopleServices, history: &HistoryServices) -> Self {
+    pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
         let keys = &people.keys;
         let rounds = Arc::new(LockOutRounds::new(storage.past.clone(), keys.secrets.clone()));
         let cluster = Arc::new(Cluster::new(storage, people, rounds.clone()));
@@ -143,13 +123,6 @@ impl ClusterServices {
             lock_out_rounds: rounds,
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.authenticator.clone())),
             operations: Operations::new(storage),
-            alerts: Arc::new(Alerts::new(
-                storage,
-                keys.secrets.clone(),
-                cluster.clone(),
-                address.clone(),
-                history.mass_deletions.clone(),
-            )),
             https,
             address,
             dynamic_dns: Arc::new(DynamicDns::new(storage, keys.secrets.clone())),
@@ -160,17 +133,17 @@ impl ClusterServices {
 
 /// The cluster as this node sees it.
 pub struct Cluster {
-    handles: Handles,
-    catalog: CatalogHandle,
+    pub(crate) handles: Handles,
+    pub(crate) catalog: CatalogHandle,
     chunks: Chunks,
     replicator: replicator::Handle,
-    members: Arc<Members>,
+    pub(crate) members: Arc<Members>,
     responder: Arc<Responder>,
-    secrets: Arc<Secrets>,
-    records: Records,
-    syncs: Arc<Syncs>,
+    pub(crate) secrets: Arc<Secrets>,
+    pub(crate) records: Records,
+    pub(crate) syncs: Arc<Syncs>,
     pub(crate) forgotten: ForgottenMachines,
-    lock_out_rounds: Arc<LockOutRounds>,
+    pub(crate) lock_out_rounds: Arc<LockOutRounds>,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     /// `MDNS`.
@@ -180,10 +153,10 @@ pub struct Cluster {
     /// The dead members that the council was told to keep.
     indispensable: Mutex<BTreeSet<NodeId>>,
     /// When a member last said that this node's id is taken.
-    id_refused_at: Mutex<Option<Instant>>,
-    onsets: Mutex<Onsets>,
+    pub(crate) id_refused_at: Mutex<Option<Instant>>,
+    pub(crate) onsets: Mutex<Onsets>,
     /// What the members said in the latest health check.
-    settings_sources: Mutex<BTreeMap<NodeId, api::SettingsSource>>,
+    pub(crate) settings_sources: Mutex<BTreeMap<NodeId, api::SettingsSource>>,
     assessment: tokio::sync::Mutex<Option<redundancy::Assessment>>,
 }
 
@@ -215,7 +188,7 @@ impl Cluster {
         }
     }
 
-    fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         self.handles.view.borrow().clone()
     }
 
@@ -264,7 +237,7 @@ impl Cluster {
     }
 
     /// When each member last answered a question. Its last datagram counts too, if gossip reports that quickly.
-    async fn last_heard(&self) -> BTreeMap<NodeId, UnixMillis> {
+    pub(crate) async fn last_heard(&self) -> BTreeMap<NodeId, UnixMillis> {
         let datagrams = tokio::time::timeout(HEARD_WITHIN, self.handles.gossip.heard()).await;
         let now = wall_clock();
         let mut times: BTreeMap<NodeId, UnixMillis> =
@@ -439,18 +412,6 @@ impl Cluster {
         Box::pin(async move { self.members.health(members, &self.view()).await })
     }
 
-    /// Waits briefly for members that have just begun to compare inventories: with few chunks they finish by then.
-    pub(crate) async fn health(&self) -> api::Health {
-        let begun = Instant::now();
-        loop {
-            let health = self.health_now().await;
-            if !health.nodes.iter().any(|node| node.comparing) || begun.elapsed() >= COMPARISON {
-                return health;
-            }
-            tokio::time::sleep(COMPARISON / 10).await;
-        }
-    }
-
     pub(crate) async fn recent(&self, all: bool, past: Duration) -> api::Recent {
         let me = self.handles.me;
         let (asked, away) = if all { self.members.sample() } else { ([me].into(), BTreeSet::new()) };
@@ -615,75 +576,6 @@ impl Cluster {
             }
             tokio::time::sleep(COMPARISON / 10).await;
         }
-    }
-
-    fn health_now(&self) -> BoxFuture<'_, api::Health> {
-        Box::pin(self.health_now_unboxed())
-    }
-
-    async fn health_now_unboxed(&self) -> api::Health {
-        let view = self.view();
-        let roster_status = self.handles.roster_status.borrow().clone();
-        let states: BTreeMap<NodeId, State> =
-            view.members().map(|m| (m.id, view.state_in_gossip(m))).collect();
-        let roster = roster_status.roster().map(AsRef::as_ref);
-        let mut asked = health::members(roster, &states);
-        asked.insert(self.handles.me);
-        let (nodes, conditions) = NodeReport::split(self.members.health_unless_hung(asked, &view).await);
-        *self.settings_sources.lock() = conditions
-            .iter()
-            .filter_map(|(node, condition)| Some((*node, condition.settings_source?)))
-            .collect();
-        let keys_at_risk = self.secrets.at_risk().await;
-        let mut failed = FailedReads::default();
-        let keeps_history = self.handles.store.catalog().keeps_history().await;
-        let keeps_history = failed.or_default(keeps_history.map_err(ReadError::from));
-        let (backups, backup_problems) = failed.or_default(Box::pin(backups::problems(&self.records)).await);
-        let repairs = failed.or_default(Box::pin(backups::repair_notes(&self.records)).await);
-        let certificate = failed.or_default(Box::pin(https::warning(&self.records)).await);
-        let dns = failed.or_default(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
-        let syncs = failed.or_default(Box::pin(self.syncs.problems()).await);
-        let lock_outs = failed.or_default(Box::pin(self.forgotten.problems()).await);
-        let alerts = Box::pin(self.records.scan::<Alert>()).await;
-        let alerts = failed.or_default(alerts.map(|scan| Some(scan.records.len())));
-        // Last, so that it has the records that these reads came across.
-        let undecodable = self.records.undecodable().await;
-        // A halted node's own roster means nothing: it is judged as a node outside any cluster.
-        let is_id_in_use = self.id_refused_at.lock().is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR);
-        let (roster, standing) = match self.catalog.why_halted() {
-            Some(why) => (None, Err(why)),
-            None if is_id_in_use && roster.is_none() => (None, Err(ID_IN_USE)),
-            None => (roster, roster_status.standing().as_ref().copied().map_err(String::as_str)),
-        };
-        let successors = health::successors(roster, &view);
-        let facts = Facts {
-            roster,
-            states: &states,
-            successors: &successors,
-            conditions: &conditions,
-            standing,
-            keys_at_risk,
-            undecodable: &undecodable,
-            keeps_history,
-        };
-        let mut health = api::Health { alerts, backups, ..health::judge(facts, nodes) };
-        health.add_problems(failed.problem(self.handles.me));
-        health.add_problems(lock_outs);
-        if let Some(plan) = self.lock_out_rounds.secrets().unfinished_plan() {
-            health::report_unfinished_lock_out(&mut health, &plan.stolen);
-        }
-        health.add_problems(backup_problems);
-        if backups == Some(0) {
-            health.add_problems(roster.and_then(health::without_backup));
-        }
-        health.add_problems(repairs);
-        health.add_problems(certificate.map(|text| {
-            api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
-        }));
-        health.add_problems(dns);
-        health.add_problems(syncs);
-        self.onsets.lock().date(&mut health.problems, wall_clock());
-        health
     }
 
     /// If the clock is not set, logs it, waits until it is set, and then tells the members.

@@ -1,14 +1,15 @@
 //! The operations that all gateways use. They know nothing of HTTP, and take and return validated types.
 //!
 //! Gateways call [`GuardedServices`], the one place where permissions are checked. Each module below imports only those after it.
-//! Each subject, from `cluster` to `people`, wires its own parts and opens with a map of them.
+//! Each subject, from `health` to `people`, wires its own parts and opens with a map of them.
 //!
 //! | module | owns |
 //! | --- | --- |
 //! | `initial_key` | the worker that creates the key of `S3_ACCESS_KEY` and its buckets, as a caller of [`GuardedServices`] |
 //! | `guarded` | the services behind one caller's permissions |
 //! | `services` | building the subjects, and starting their workers and periodic jobs |
-//! | `cluster` | status, health, membership, repair, alerts and https |
+//! | `health` | problems, the summary and alerts |
+//! | `cluster` | status, membership, repair and https |
 //! | `backups` | off-site backups, and restores from them |
 //! | `history` | the trash, snapshots, restores, S3 versions, and the sweep of past versions |
 //! | `browsing` | search, recent files, folder sizes, ZIP archives and thumbnails |
@@ -25,6 +26,7 @@ mod cluster;
 mod common;
 mod files;
 mod guarded;
+mod health;
 mod history;
 mod initial_key;
 mod people;
@@ -42,7 +44,6 @@ pub use self::browsing::search::{Matcher, SearchQuery};
 pub use self::browsing::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 pub use self::cluster::Cluster;
 pub use self::cluster::address::{ClusterAddress, HomeGateways};
-pub use self::cluster::alerts::Alerts;
 pub use self::cluster::https::{Https, ServedCertificate};
 pub use self::cluster::invitations::{Invitations, InviteError};
 pub use self::cluster::lock_out::LockOutRounds;
@@ -58,6 +59,7 @@ pub use self::files::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
 pub use self::files::locks::SubmittedLocks;
 pub use self::files::multipart::{Upload, UploadPart, is_part};
 pub use self::guarded::{GuardedServices, OperatorServices};
+pub use self::health::alerts::Alerts;
 pub use self::history::object_versions::Removal;
 pub use self::history::reader::HistoryError;
 pub use self::history::restore::{Actor, Restore, RestoreStream, Subject};

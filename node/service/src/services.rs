@@ -15,7 +15,8 @@ use tokio::sync::Notify;
 
 use crate::backups::Backups;
 use crate::browsing::thumbnails::{Prerenderer, remote};
-use crate::cluster::health_watch::HealthWatch;
+use crate::health::alerts::Alerts;
+use crate::health::health_watch::HealthWatch;
 use crate::{Config, Limits, browsing, cluster, files, history, people, storage};
 
 /// The parts of all subjects. The public ones have methods for the node itself. Clients use [`GuardedServices`](crate::GuardedServices).
@@ -67,7 +68,7 @@ pub struct Services {
     pub lock_out_rounds: Arc<cluster::lock_out::LockOutRounds>,
     pub(crate) lock_out: Arc<cluster::lock_out::LockOutCoordinator>,
     /// Messages about health.
-    pub alerts: Arc<cluster::alerts::Alerts>,
+    pub alerts: Arc<Alerts>,
     /// The cluster's address at home.
     pub address: Arc<cluster::address::ClusterAddress>,
     pub https: Arc<cluster::https::Https>,
@@ -94,7 +95,14 @@ impl Services {
         let browsing = browsing::BrowsingServices::new(&storage);
         let history = history::HistoryServices::new(&storage, &people.keys, &files);
         let backups = Arc::new(Backups::new(&storage, &people.keys, &history));
-        let cluster = cluster::ClusterServices::new(&storage, &people, &history);
+        let cluster = cluster::ClusterServices::new(&storage, &people);
+        let alerts = Arc::new(Alerts::new(
+            &storage,
+            people.keys.secrets.clone(),
+            cluster.cluster.clone(),
+            cluster.address.clone(),
+            history.mass_deletions.clone(),
+        ));
         Self {
             folder_moves: storage.folder_moves(),
             records: storage.records,
@@ -134,7 +142,7 @@ impl Services {
             invitations: cluster.invitations,
             lock_out_rounds: cluster.lock_out_rounds,
             lock_out: cluster.lock_out,
-            alerts: cluster.alerts,
+            alerts,
             address: cluster.address,
             https: cluster.https,
             dynamic_dns: cluster.dynamic_dns,

@@ -20,7 +20,6 @@
 //! | [`outlook`] | what a set of machines achieves, and which setting suits it better |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
 //! | [`full_nodes`] | backoff for background copies to a node that is full |
-//! | [`health`] | the health status of a cluster, the problems that cause it, and the summary for its owner |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -31,7 +30,6 @@ pub mod disks;
 pub mod eviction;
 pub mod forwarding;
 pub mod full_nodes;
-pub mod health;
 pub mod hint;
 pub mod outlook;
 pub mod quorum;

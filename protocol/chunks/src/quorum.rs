@@ -24,7 +24,7 @@ use kepler_types::view;
 use kepler_types::view::View;
 
 /// The number of fallback nodes after the owners in the preference list.
-pub(crate) const FALLBACKS: usize = 8;
+pub const FALLBACKS: usize = 8;
 
 /// How long a transfer may make no progress before the next node clockwise is tried in parallel.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -130,7 +130,7 @@ impl ClusterRoom {
         load.room.is_some_and(|room| room <= headroom(load.used.saturating_add(room)))
     }
 
-    pub(crate) fn has_report_of(&self, node: &NodeId) -> bool {
+    pub fn has_report_of(&self, node: &NodeId) -> bool {
         self.loads.contains_key(node)
     }
 

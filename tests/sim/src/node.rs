@@ -54,11 +54,11 @@ use kepler_api::Standing;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::cluster::Cluster;
-use kepler_chunks::health::{NodeCondition, NodeReport};
 use kepler_chunks::replicator::Replicator;
 use kepler_chunks::replicator::departure::Departure;
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::rules::{Reference, databases};
+use kepler_health::{NodeCondition, NodeReport};
 use kepler_members::replica::Replica;
 use kepler_members::swim::Swim;
 use kepler_types::chunk::ChunkId;
@@ -316,8 +316,8 @@ impl Process for Node {
         self.replica.catalog().reserved_attempts().any(|reserved| reserved == *attempt)
     }
 
-    fn is_reachable(&self, node: &NodeId) -> bool {
-        self.view.member(node).is_some_and(|member| member.state.is_reachable())
+    fn is_working(&self, node: &NodeId) -> bool {
+        self.view.is_working(node)
     }
 
     fn roster(&self) -> Option<u64> {

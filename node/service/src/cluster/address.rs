@@ -54,7 +54,7 @@ impl ClusterAddress {
     }
 
     /// The line of an alert that leads to `path` in the guide.
-    pub(super) fn guide_line(&self, path: &str) -> String {
+    pub(crate) fn guide_line(&self, path: &str) -> String {
         let automatic = self.https.certificate().and(self.https.url()).map(|url| url.to_string());
         match automatic.or_else(|| self.public_url.lock().clone()).or_else(|| self.info().local_url) {
             Some(origin) => format!("Guide: {origin}{path}"),
@@ -82,7 +82,7 @@ impl ClusterAddress {
 }
 
 /// Ends an alert with the address of the web UI, if there is a local name.
-pub(super) fn with_address(text: &str, info: &AddressInfo) -> String {
+pub(crate) fn with_address(text: &str, info: &AddressInfo) -> String {
     match (&info.local_url, &info.numeric_url) {
         (Some(name), Some(number)) => format!("{text}\nAt home, open {name} or {number}"),
         (Some(name), None) => format!("{text}\nAt home, open {name}"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kepler_api::HealthProblem;
-use kepler_chunks::health::NodeReport;
+use kepler_health::NodeReport;
 use kepler_records::keys::ForgottenMachine;
 use kepler_types::node_id::NodeId;
 use parking_lot::Mutex;

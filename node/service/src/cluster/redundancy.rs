@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     /// The advice to keep two copies, if a small machine costs most of the room.
-    pub(super) async fn room_advice(&self) -> Option<api::Advice> {
+    pub(crate) async fn room_advice(&self) -> Option<api::Advice> {
         let status = self.handles.roster_status.borrow().clone();
         let roster = status.roster()?;
         let room = self.last_room(&BTreeSet::new());

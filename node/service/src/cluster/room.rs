@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_api as api;
 use kepler_catalog::roster::Roster;
 use kepler_chunks::backlog::Backlog;
-use kepler_chunks::health;
 use kepler_chunks::room::{ClusterRoom, load_after_deletions, shown_space};
+use kepler_health as health;
 use kepler_members::replica::Input;
 use kepler_replication::RosterStatus;
 use kepler_store::DatabaseError;
@@ -106,7 +106,7 @@ impl Cluster {
     }
 
     /// The bytes of files that are stored, and that still fit.
-    pub(super) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
+    pub(crate) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
         let roster = roster_status.roster()?;
         let mut loads = self.last_loads(&BTreeSet::new());
         if let Some(own) = loads.get(&self.handles.me).copied() {

@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use kepler_alerts::records::Alert;
 use kepler_api::{HealthProblem, KeyResetOutcome, KeyResetPreview, KeyResetReview};
 use kepler_backup::schedule::Backup;
-use kepler_chunks::health;
+use kepler_health as health;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
 use kepler_records::https::{IssuedCertificate, Renewal};
 use kepler_records::keys::FormerSecret;
@@ -17,7 +17,7 @@ use kepler_types::record::Singleton;
 use tracing::warn;
 
 use super::GuardedServices;
-use crate::cluster::after_reset;
+use crate::health::after_reset;
 use crate::storage::Records;
 use crate::{AdminError, ReadError, Services, WriteError};
 

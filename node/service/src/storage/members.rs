@@ -15,7 +15,7 @@ use kepler_api::NodeHealth;
 use kepler_api::wire::{Answer, Copied, MAX_REPLACED, Question, Replaced};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::seen::Seen;
-use kepler_chunks::health::NodeReport;
+use kepler_health::NodeReport;
 use kepler_net::swarm;
 use kepler_replication::Handles;
 use kepler_types::chunk::ChunkId;

@@ -15,7 +15,7 @@ use kepler_base::config::{ApiTokens, ClusterKey};
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
-use kepler_chunks::health::{NodeCondition, NodeReport};
+use kepler_health::{NodeCondition, NodeReport};
 use kepler_media::{Sandbox, UnsupportedKinds};
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kepler_api::{FilesState, Health, HealthStatus, SavingState, Summary, SummaryReport};
 use kepler_catalog::roster::recoding::Goal;
-use kepler_chunks::health::{self, Facts, NodeReport, SummaryFacts};
+use kepler_health::{self as health, Facts, NodeReport, SummaryFacts};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 

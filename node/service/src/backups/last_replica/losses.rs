@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kepler_api::NodeHealth;
 use kepler_backup::last_replica::Absences;
-use kepler_chunks::health::NodeReport;
+use kepler_health::NodeReport;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;

@@ -6,7 +6,7 @@ mod login_certificates;
 use std::sync::Arc;
 
 use kepler_base::config::ClusterKey;
-use kepler_chunks::health::KeyRisk;
+use kepler_health::KeyRisk;
 use kepler_records::keys::MasterSecrets;
 use kepler_store::Store;
 use kepler_types::key_records::SealedSecret;

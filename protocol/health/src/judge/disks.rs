@@ -8,18 +8,18 @@ use super::Findings;
 use super::recovery::safeguards;
 
 /// Whether a disk that holds chunks cannot be read.
-pub(super) fn is_missing(disk: &DiskStatus) -> bool {
+pub(crate) fn is_missing(disk: &DiskStatus) -> bool {
     disk.id.is_some() && is_unreadable(disk)
 }
 
 /// Unlike [`is_missing`], this includes a listed folder in which the node knows of no disk.
-pub(super) fn is_unreadable(disk: &DiskStatus) -> bool {
+pub(crate) fn is_unreadable(disk: &DiskStatus) -> bool {
     disk.state.is_fault() && !disk.state.is_readable()
 }
 
 /// Names each disk that is not in normal use. A fault degrades the cluster until an operator has dealt with it, also once its
 /// chunks are repaired. While `chunks_are_missing`, a disk that cannot be read may hold their last copies.
-pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &mut Findings) {
+pub(crate) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &mut Findings) {
     for node in nodes {
         node.disks.iter().for_each(|disk| safeguards(node.node, disk, chunks_are_missing, findings));
         // A node whose disks are all full is reported as a whole.

@@ -9,8 +9,8 @@ use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
 use super::{SummaryFacts, ailments};
-use crate::health::{ALL_NAMES, hosts, keys, names_without_majority};
-use crate::quorum;
+use crate::judge::{ALL_NAMES, hosts, keys, names_without_majority};
+use kepler_chunks::quorum;
 
 /// A mount shows less room than this as none.
 const BLOCK_BYTES: u64 = 4 << 10;

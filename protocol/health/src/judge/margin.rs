@@ -18,12 +18,12 @@ use kepler_types::view::State;
 use super::{Facts, Findings, count, disks, filling, listed, note, silent_members, verb};
 
 /// Whether shards exist, or are being made.
-pub(super) fn is_coded(health: &Health) -> bool {
+pub(crate) fn is_coded(health: &Health) -> bool {
     health.redundancy.scheme().is_some() || health.unconverted > 0
 }
 
 /// Adds the findings about coding, and returns the margin if it is known.
-pub(super) fn report(
+pub(crate) fn report(
     facts: &Facts<'_>,
     health: &Health,
     nodes: &[NodeHealth],

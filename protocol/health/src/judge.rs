@@ -18,20 +18,19 @@ mod awaited;
 mod background;
 mod commands;
 mod copies;
-mod disks;
-mod filling;
-mod fitness;
-mod hosts;
-mod keys;
-mod lost_majority;
-mod margin;
+pub(crate) mod disks;
+pub(crate) mod filling;
+pub(crate) mod fitness;
+pub(crate) mod hosts;
+pub(crate) mod keys;
+pub(crate) mod lost_majority;
+pub(crate) mod margin;
 mod network;
 mod onsets;
 mod recovery;
 mod report;
 mod self_doubt;
-mod summary;
-mod work;
+pub(crate) mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,14 +54,13 @@ use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
 pub use self::self_doubt::SelfDoubt;
-pub use self::summary::{ResetLeftovers, SummaryFacts, summarize};
-use crate::room::ClusterRoom;
+use kepler_chunks::room::ClusterRoom;
 
 /// The maximum number of members that a message lists.
 const MOST_NAMED: usize = 8;
 
 /// From this share of the names on, a message speaks of all.
-const ALL_NAMES: f64 = 0.9995;
+pub(crate) const ALL_NAMES: f64 = 0.9995;
 
 /// The answering node's own knowledge of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -504,7 +502,7 @@ fn share_of_names(share: f64) -> String {
 }
 
 /// A span of time, such as `5 minutes`.
-fn roughly(millis: u64) -> String {
+pub(crate) fn roughly(millis: u64) -> String {
     match millis.saturating_add(30_000) / 60_000 {
         minutes @ ..120 => count(minutes, "minute"),
         minutes @ ..2_880 => count((minutes + 30) / 60, "hour"),
@@ -512,7 +510,7 @@ fn roughly(millis: u64) -> String {
     }
 }
 
-const fn verb<'a>(n: u64, one: &'a str, many: &'a str) -> &'a str {
+pub(crate) const fn verb<'a>(n: u64, one: &'a str, many: &'a str) -> &'a str {
     if n == 1 { one } else { many }
 }
 

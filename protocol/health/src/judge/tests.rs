@@ -9,6 +9,7 @@ use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::identity::{ClusterId, DatabaseId};
 
 use super::*;
+use crate::summary::{SummaryFacts, summarize};
 
 static NOBODY: BTreeSet<NodeId> = BTreeSet::new();
 

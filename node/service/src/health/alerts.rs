@@ -37,7 +37,7 @@ pub struct Alerts {
 }
 
 impl Alerts {
-    pub(super) fn new(
+    pub(crate) fn new(
         storage: &Storage,
         secrets: Arc<Secrets>,
         cluster: Arc<Cluster>,

@@ -44,7 +44,7 @@ impl KeyRisk {
     }
 }
 
-pub(super) fn prevents_sign_in(problem: &HealthProblem) -> bool {
+pub(crate) fn prevents_sign_in(problem: &HealthProblem) -> bool {
     problem.kind == ProblemKind::KEYS_AT_RISK && problem.subject == MASTER_SECRET
 }
 

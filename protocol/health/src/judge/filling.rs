@@ -11,7 +11,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::{NodeConditions, NodeReport, listed, verb};
-use crate::replicator::FillStage;
+use kepler_chunks::replicator::FillStage;
 
 /// The subject of the [`problem`].
 const SUBJECT: &str = "filling";
@@ -27,7 +27,7 @@ fn is_ready(node: &NodeHealth) -> bool {
 }
 
 /// The members that may lack chunks which only those that are `down` have, and that cannot tell yet.
-pub(super) fn unverified(
+pub(crate) fn unverified(
     roster: &Roster,
     nodes: &[NodeHealth],
     conditions: &NodeConditions,
@@ -49,7 +49,7 @@ pub(super) fn unverified(
     nodes.iter().filter(is_up).filter(is_unverified).map(|node| node.node).collect()
 }
 
-pub(super) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) -> HealthProblem {
+pub(crate) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) -> HealthProblem {
     let text = format!(
         "{} may not have received all chunks yet, so some may be only on {}",
         listed(unverified),
@@ -61,7 +61,7 @@ pub(super) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) ->
 }
 
 /// Whether `health` has found members that are [`unverified`].
-pub(super) fn has_unverified(health: &Health) -> bool {
+pub(crate) fn has_unverified(health: &Health) -> bool {
     health.problems.iter().any(|problem| problem.kind == ProblemKind::COMPARING && problem.subject == SUBJECT)
 }
 

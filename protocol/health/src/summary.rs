@@ -33,7 +33,7 @@ use kepler_types::view::View;
 
 pub use self::after_reset::ResetLeftovers;
 use self::machines::Machines;
-use super::roughly;
+use crate::judge::roughly;
 
 /// A comparison that takes longer than this is listed as a problem.
 const USUAL_COMPARISON_SECS: u64 = 600;

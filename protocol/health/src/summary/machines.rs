@@ -9,9 +9,9 @@ use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
 use super::SummaryFacts;
-use crate::health::disks::is_missing;
-use crate::health::lost_majority::LostMajority;
-use crate::health::{fitness, successors, verb};
+use crate::judge::disks::is_missing;
+use crate::judge::lost_majority::LostMajority;
+use crate::judge::{fitness, successors, verb};
 
 /// A sentence counts more machines than these, so that it fits into an alert.
 pub(super) const MOST_NAMED: usize = 2;

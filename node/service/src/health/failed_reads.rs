@@ -1,7 +1,7 @@
 //! Prevents a failed read from making a health report look better than it is.
 
 use kepler_api::HealthProblem;
-use kepler_chunks::health;
+use kepler_health as health;
 use kepler_types::node_id::NodeId;
 
 use crate::ReadError;

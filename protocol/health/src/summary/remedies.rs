@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
 use super::{SummaryFacts, ailments, files, room};
-use crate::health::lost_majority::LostMajority;
+use crate::judge::lost_majority::LostMajority;
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
     let mut remedies = ailments::remedies(facts, machines);

@@ -11,7 +11,7 @@ use kepler_types::view::Member;
 use kepler_types::wire::Load;
 
 use super::*;
-use crate::replicator::FillStage;
+use kepler_chunks::replicator::FillStage;
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
@@ -288,7 +288,7 @@ fn the_room_does_not_grow_when_machines_go_off() {
         let free_with = |running: usize| {
             let down = Vec::from_iter(running..machines);
             let view = view_of(&roster, &health_of(&roster, &down, |_, _| ()));
-            crate::room::shown_space(id("n0"), &roster, &ring, &view, loads.clone()).unwrap().free
+            kepler_chunks::room::shown_space(id("n0"), &roster, &ring, &view, loads.clone()).unwrap().free
         };
         let rooms = Vec::from_iter((1..=machines).map(free_with));
         assert!(rooms.is_sorted(), "{rooms:?} of {loads:?}");

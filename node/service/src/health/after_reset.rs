@@ -2,7 +2,7 @@
 
 use kepler_alerts::records::Alert;
 use kepler_base::clock::wall_clock;
-use kepler_chunks::health::ResetLeftovers;
+use kepler_health::ResetLeftovers;
 use kepler_records::dynamic_dns::DynamicDnsRecord;
 use kepler_records::oidc::ProviderRecord;
 use kepler_records::sharing::person::Person;

@@ -18,7 +18,7 @@ type Hosts<'a> = [(NodeId, &'a HostStatus)];
 type HostFindings = Vec<(HealthStatus, HostFinding)>;
 
 /// All findings, for a cluster that keeps `replicas` copies.
-pub(super) fn judge(nodes: &[NodeHealth], replicas: usize) -> HostFindings {
+pub(crate) fn judge(nodes: &[NodeHealth], replicas: usize) -> HostFindings {
     let hosts: Vec<_> = nodes.iter().filter_map(|node| Some((node.node, node.host.as_ref()?))).collect();
     let mut found = unset_clocks(nodes);
     found.extend(wrong_clocks(&hosts));
@@ -30,7 +30,7 @@ pub(super) fn judge(nodes: &[NodeHealth], replicas: usize) -> HostFindings {
 }
 
 /// A finding as a problem of the cluster.
-pub(super) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthProblem {
+pub(crate) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthProblem {
     let problem = |kind| HealthProblem::new(kind, severity, &finding.problem).remedy(&finding.fix);
     match (finding.kind, &finding.nodes[..]) {
         (HostFindingKind::Clock, [node]) => problem(ProblemKind::CLOCK).on(*node),
@@ -54,7 +54,7 @@ pub fn report_unfinished_lock_out(health: &mut Health, stolen: &BTreeSet<NodeId>
 }
 
 /// A note for each member whose expiry waits. It is no fault, because a long shutdown looks the same.
-pub(super) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
+pub(crate) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
     conditions.iter().filter_map(|(node, condition)| {
         let jump = roughly(condition.clock_jump_ms?);
         let text = format!("the clock of {node} has jumped {jump} ahead, or {node} was off for that long, so the expiry of history waits");
@@ -63,7 +63,7 @@ pub(super) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = H
 }
 
 /// A note for each member that would take a missing volume for a first start.
-pub(super) fn new_cluster_settings(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
+pub(crate) fn new_cluster_settings(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
     conditions.iter().filter(|(_, condition)| condition.has_new_cluster_setting).map(|(node, _)| {
         let text = format!(
             "{node} still has NEW_CLUSTER=yes, so without its volume it would found an empty cluster"
@@ -75,7 +75,7 @@ pub(super) fn new_cluster_settings(conditions: &NodeConditions) -> impl Iterator
 }
 
 /// Whether the node that was asked reaches no other because its clock is unset. No other node with such a clock can answer.
-pub(super) fn is_cut_off(nodes: &[NodeHealth]) -> bool {
+pub(crate) fn is_cut_off(nodes: &[NodeHealth]) -> bool {
     nodes.len() > 1 && nodes.iter().any(|node| node.answered && node.clock_unset)
 }
 

@@ -8,7 +8,7 @@ use kepler_types::node_id::NodeId;
 
 use super::lost_majority::LostMajority;
 use super::{Facts, Findings, NodeCondition, count, listed, note};
-use crate::unclaimed;
+use kepler_chunks::unclaimed;
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     findings.extend(LostMajority::find(facts.roster, nodes).map(|lost| lost.problem(facts.roster)));

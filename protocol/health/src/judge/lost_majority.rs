@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 use super::{ALL_NAMES, listed, names_without_majority, no_majority, verb};
 
 /// A majority that only an operator can replace.
-pub(super) struct LostMajority {
+pub(crate) struct LostMajority {
     /// A member that still has its registered database.
     pub survivor: NodeId,
     /// The members that answer from a lost or restored database. There is at least one.

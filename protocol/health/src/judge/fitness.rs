@@ -16,7 +16,7 @@ use super::{Facts, Findings, MOST_NAMED, no_majority, note};
 const ISOLATED: &str = "links";
 
 /// Whether the asked node's own links keep a majority from answering. It then knows nothing about the others.
-pub(super) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
+pub(crate) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
     let Some(roster) = facts.roster else { return false };
     let members = || nodes.iter().filter(|node| roster.members.contains_key(&node.node));
     let half = roster.members.len() / 2;
@@ -28,13 +28,13 @@ pub(super) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
         && members().filter(|node| node.answered || should_answer(node.node)).count() > half
 }
 
-pub(super) fn isolation() -> HealthProblem {
+pub(crate) fn isolation() -> HealthProblem {
     let text =
         "this node hears the gossip of a majority, but gets no answers from their transfer ports".to_owned();
     no_majority(text).about(ISOLATED).remedy("Check the firewall and the network of this machine first")
 }
 
-pub(super) fn reports_isolation(health: &Health) -> bool {
+pub(crate) fn reports_isolation(health: &Health) -> bool {
     health
         .problems
         .iter()
@@ -42,19 +42,19 @@ pub(super) fn reports_isolation(health: &Health) -> bool {
 }
 
 /// Drops the reports of unfit members, so that nothing counts on their copies or votes.
-pub(super) fn count_unfit_as_absent(facts: &Facts<'_>, nodes: &mut [NodeHealth]) {
+pub(crate) fn count_unfit_as_absent(facts: &Facts<'_>, nodes: &mut [NodeHealth]) {
     for node in nodes.iter_mut().filter(|node| of(facts, node.node).is_unfit()) {
         *node = NodeHealth::silent(node.node);
     }
 }
 
 /// Whether a member's gossip arrives.
-pub(super) fn is_heard(facts: &Facts<'_>, node: NodeId) -> bool {
+pub(crate) fn is_heard(facts: &Facts<'_>, node: NodeId) -> bool {
     facts.states.get(&node).copied().is_some_and(State::is_running) && !facts.successors.contains(&node)
 }
 
 /// Names the causes, in place of the findings that a member is merely away.
-pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool, findings: &mut Findings) {
+pub(crate) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool, findings: &mut Findings) {
     let broken = broken_links(facts);
     for node in nodes.iter().filter(|node| !node.answered) {
         let id = node.node;
@@ -77,11 +77,11 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool,
     }
 }
 
-pub(super) fn has_bad_disk(facts: &Facts<'_>, node: NodeId) -> bool {
+pub(crate) fn has_bad_disk(facts: &Facts<'_>, node: NodeId) -> bool {
     of(facts, node).blames_disk()
 }
 
-pub(super) fn is_fenced(facts: &Facts<'_>, node: NodeId) -> bool {
+pub(crate) fn is_fenced(facts: &Facts<'_>, node: NodeId) -> bool {
     fencing(facts, node).is_some()
 }
 

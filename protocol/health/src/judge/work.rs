@@ -10,9 +10,9 @@ use kepler_types::node_id::NodeId;
 use super::{Facts, Findings, count, listed, note, verb};
 
 /// Queued copies younger than this are normal after a write, and do not degrade the status.
-pub(super) const OWED_FOR_LONG_SECS: u64 = 60;
+pub(crate) const OWED_FOR_LONG_SECS: u64 = 60;
 
-pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
+pub(crate) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     findings.extend(queue(health));
     findings.extend(comparing(nodes));
     findings.extend(breaker(nodes));

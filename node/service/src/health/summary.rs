@@ -3,12 +3,13 @@
 use futures::future::{BoxFuture, join_all};
 use kepler_api::{Health, SummaryReport};
 use kepler_base::clock::wall_clock;
-use kepler_chunks::health;
-use kepler_chunks::health::SummaryFacts;
+use kepler_health as health;
+use kepler_health::SummaryFacts;
 
+use super::after_reset;
 use super::failed_reads::FailedReads;
-use super::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE, after_reset};
 use crate::backups;
+use crate::cluster::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE};
 
 impl Cluster {
     /// The summary of `health`. It speaks of backups and alerts only if `health` counts them.

@@ -14,9 +14,9 @@ use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
-use crate::health::margin::is_coded;
-use crate::health::work::OWED_FOR_LONG_SECS;
-use crate::health::{filling, roughly, verb};
+use crate::judge::margin::is_coded;
+use crate::judge::work::OWED_FOR_LONG_SECS;
+use crate::judge::{filling, roughly, verb};
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
     let mut answer = match facts.roster {

@@ -15,7 +15,7 @@ use kepler_alerts::{Check, Message, Occasion, WATCHERS, Watcher, check_period};
 use kepler_api::{AlertInfo, Durability, MassDeletion, ProblemKind, SummaryReport};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_chunks::health::SelfDoubt;
+use kepler_health::SelfDoubt;
 use kepler_offsite::webhook;
 use kepler_offsite::webhook::DeliveryFailure;
 use kepler_types::node_id::NodeId;
@@ -52,10 +52,13 @@ impl Alerts {
         Watch { alerts: self, watched: BTreeMap::new(), doubt: SelfDoubt::default(), deletions: Vec::new() }
     }
 
-    /// The members that watch health.
+    /// The members that watch health. Unfit ones come last: they can still report that none is working.
     fn watchers(&self) -> Vec<NodeId> {
         let can_watch = |node: &NodeId| *node == self.handles.me || self.names.is_reachable(node);
-        self.names.voters().into_iter().filter(can_watch).take(WATCHERS).collect()
+        let mut watchers = Vec::from_iter(self.names.voters().into_iter().filter(can_watch));
+        watchers.sort_by_key(|node| !self.names.is_working(node));
+        watchers.truncate(WATCHERS);
+        watchers
     }
 }
 
