@@ -36,7 +36,7 @@ describe('a whole folder', () => {
 	it('tells how far it is and what could not be done', async () => {
 		const fetch = asked(progress(1, 3) + failed('a/ü') + '{"type":"new"}\n' + total(2, 1));
 		const told: unknown[] = [];
-		expect(await remove('a b/', (now) => told.push(now))).toEqual({ done: 2, failed: 1, problems: new Map([['a/ü', new Error('it is in conflict')]]) });
+		expect(await remove('a b/', (now) => told.push(now))).toEqual({ done: 2, failed: 1, kept: new Set(), problems: new Map([['a/ü', new Error('it is in conflict')]]) });
 		expect(told).toEqual([{ done: 1, total: 3 }]);
 		expect(fetch.mock.calls[0]?.[0]).toBe('/v1/folders/a%20b/');
 	});

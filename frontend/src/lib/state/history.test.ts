@@ -12,6 +12,7 @@ const started = (at: string): RestoreLine => ({ type: 'started', at, as_of: 'pin
 const progress = (done: number, after: string): RestoreLine => ({ type: 'progress', done, total: 10, after, counts });
 const failed = (name: string): RestoreLine => ({ type: 'failed', name, problem: 'it changed' });
 const change = (action: 'create' | 'delete', name: string): RestoreLine => ({ type: 'change', action, name, version: 'v', size: 1 });
+const CURSOR = { cursor: 'c1' };
 const TOTAL: RestoreLine = { type: 'total', counts };
 
 /** A node that gives these answers in order, arrays as JSON lines. Returns the requests that it gets. */
@@ -40,7 +41,7 @@ describe('a restore', () => {
 		const seen: number[] = [];
 		const restored = api.restore.run({ name: 'a/', as_of: '2h ago' }, ({ done }) => seen.push(done));
 		await vi.advanceTimersByTimeAsync(2_000);
-		expect(await restored).toEqual({ startedAt: 'first', failed: 2, problems: new Map([['a/1', new Error('it changed')], ['a/5', new Error('it changed')]]) });
+		expect(await restored).toEqual({ startedAt: 'first', failed: 2, kept: new Set(), problems: new Map([['a/1', new Error('it changed')], ['a/5', new Error('it changed')]]) });
 		expect(requests[1]?.body).toEqual({ name: 'a/', as_of: 'pinned', after: 'a/4' });
 		expect(seen).toEqual([4, 7]);
 	});
@@ -71,20 +72,20 @@ describe('a restore', () => {
 describe('the preview of a restore', () => {
 	it('names a deleted file that comes after many restored ones', async () => {
 		const many = Array.from({ length: MOST_EXAMPLES + 1 }, (_, i) => change('create', `a/${i}`));
-		const requests = node([started('now'), change('create', 'a/'), ...many, change('delete', 'a/z'), failed('a/y'), TOTAL]);
+		const requests = node(CURSOR, [started('now'), change('create', 'a/'), ...many, change('delete', 'a/z'), failed('a/y'), TOTAL]);
 		const { totals, examples, failure } = await plan({ name: 'a/' }, () => {}, signal);
-		expect(requests[0]?.body).toEqual({ name: 'a/', dry_run: true });
+		expect(requests[1]?.body).toEqual({ name: 'a/', dry_run: true });
 		expect(totals.create).toEqual({ files: MOST_EXAMPLES + 1, folders: 1 });
 		expect([examples.create.length, examples.delete[0]?.name, failure?.count]).toEqual([MOST_EXAMPLES, 'a/z', 1]);
 	});
 
 	it('does not call the restored folder deleted', async () => {
-		node([started('now'), change('delete', 'a/'), change('delete', 'a/1'), TOTAL]);
-		expect(await plan({ name: 'a/' }, () => {}, signal)).toMatchObject({ totals: { delete: { files: 1, folders: 0 } }, endsLinks: true });
+		node(CURSOR, [started('now'), change('delete', 'a/'), change('delete', 'a/1'), TOTAL]);
+		expect(await plan({ name: 'a/' }, () => {}, signal)).toMatchObject({ totals: { delete: { files: 1, folders: 0 } }, endsLinks: true, cursor: 'c1' });
 	});
 
 	it('is refused if it is incomplete', async () => {
-		node([started('now'), change('create', 'a/1')]);
+		node(CURSOR, [started('now'), change('create', 'a/1')]);
 		await expect(plan({ name: 'a/' }, () => {}, signal)).rejects.toThrow('interrupted');
 	});
 });

@@ -29,7 +29,7 @@ it.each([
 	[0, 1, ['bad: Copy f: no space']]
 ])('reports a folder copy with %i files copied and %i failed', async (done, failed, expected) => {
 	vi.spyOn(api, 'list').mockResolvedValue({ files: [] as Listing['files'] } as Listing);
-	vi.spyOn(api.folders, 'copy').mockResolvedValue({ done, failed, problems: new Map(failed ? [['d/f', new Error('no space')]] : []) });
+	vi.spyOn(api.folders, 'copy').mockResolvedValue({ done, failed, kept: new Set(), problems: new Map(failed ? [['d/f', new Error('no space')]] : []) });
 	await place('copy', into(['d/'], 'box/'), async () => {});
 	expect(messages()).toEqual(expected);
 });

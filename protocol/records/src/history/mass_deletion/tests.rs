@@ -412,7 +412,8 @@ fn folders_are_capped_and_shown_only_to_their_readers() {
     );
 
     let seen = |readable: &str| {
-        home.records["anyone"].list(&APP, home.wall, |folder, _| folder.starts_with(readable))
+        home.records["anyone"]
+            .list(&APP, home.wall, &Restores::new([]), |folder, _| folder.starts_with(readable))
     };
     assert_eq!(seen("3/")[0].folders.iter().map(|part| part.files).collect::<Vec<_>>(), [7]);
     assert_eq!(seen("other/"), []);
