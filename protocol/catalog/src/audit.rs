@@ -28,6 +28,7 @@ use crate::message::{
 };
 use crate::pace::Pace;
 use crate::storage::{Result, Storage};
+use crate::traces::VersionTraces;
 use crate::{Catalog, Config, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
 /// Names in one window.
@@ -419,12 +420,11 @@ impl Catalog {
     fn testify(&self, step: &Step<'_>, dots: &[Dot]) -> Result<Testimony> {
         let mut testimony = Testimony::default();
         for dot in dots.iter().take(MAX_CHECKED) {
-            match step.storage.survivor(dot)? {
-                Some(_) => testimony.held.push(*dot),
-                None if self.knowledge.contains(dot) || step.storage.stub(dot)?.is_some() => {
-                    testimony.gone.push(*dot);
-                }
-                None => {}
+            let traces = VersionTraces::read(&*step.storage, self.knowledge.seen(), dot)?;
+            if traces.is_held {
+                testimony.held.push(*dot);
+            } else if traces.has_ended() {
+                testimony.gone.push(*dot);
             }
         }
         Ok(testimony)

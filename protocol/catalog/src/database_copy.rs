@@ -16,6 +16,7 @@ use crate::history::changes;
 use crate::roster::council::{stored_cluster, stored_database, stored_mark, stored_roster_number};
 use crate::seen::Seen;
 use crate::storage::{HISTORY_KEY, Result, Storage, Stub, Survivor, Table, keeps_history};
+use crate::traces::VersionTraces;
 
 /// The rows that are read at a time.
 const PAGE: usize = 1_000;
@@ -278,10 +279,8 @@ impl Join<'_> {
 /// Whether a side knows that a version no longer survives. A closed dot does not show that: a restored database also closes
 /// the dot of an upload that was published later.
 fn has_ended(storage: &dyn Storage, seen: &Seen, dot: &Dot) -> Result<bool> {
-    if storage.survivor(dot)?.is_some() {
-        return Ok(false);
-    }
-    Ok(storage.stub(dot)?.map_or_else(|| seen.contains(dot), |stub| stub.name.is_some()))
+    let is_closed = storage.stub(dot)?.is_some_and(|stub| stub.name.is_none());
+    Ok(!is_closed && VersionTraces::read(storage, seen, dot)?.has_ended())
 }
 
 fn copy_records(from: &dyn Storage, to: &mut dyn Storage, table: Table) -> Result<()> {

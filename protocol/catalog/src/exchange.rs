@@ -39,6 +39,7 @@ use crate::merge::is_lost_there;
 use crate::message::{Check, CheckPast, Cursor, MAX_CHECKED, NamePart, Page, Pull, Request, Response};
 use crate::seen::Seen;
 use crate::storage::Result;
+use crate::traces::VersionTraces;
 use crate::{Catalog, Event, LONGEST_REQUEST, Purpose, Step, Unreachable, relocation, tombstones};
 
 /// Merging a page is delayed to a later transaction, so that the request for the next page leaves first.
@@ -409,10 +410,13 @@ impl Catalog {
         // from an older copy.
         for ours in survivors {
             let dot = ours.version.dot;
-            // Wait for the last part: a later one may carry this survivor's stub, and the target of its move.
-            let superseded = ended.contains(&dot) || part.last && current.theirs.contains(&dot);
-            if superseded && !part.holds.contains(&dot) && !is_lost_there(step.electorate, &ours, &part.holds)
-            {
+            let theirs = VersionTraces {
+                is_held: part.holds.contains(&dot),
+                // Wait for the last part: a later one may carry this survivor's stub, and the target of its move.
+                is_seen: part.last && current.theirs.contains(&dot),
+                has_stub: ended.contains(&dot),
+            };
+            if theirs.has_ended() && !is_lost_there(step.electorate, &ours, &part.holds) {
                 self.knowledge.drop_superseded(step.storage, &part.name, dot)?;
                 current.learnt = true;
             }

@@ -33,6 +33,7 @@
 //! | [`seen`], [`storage`] | the set of seen dots; the interface to the database |
 //! | [`roster`] | the list of voting members, and the consensus that changes it |
 //! | `merge` | merging a version from any source, and the invariant of survivors |
+//! | `traces` | whether a replica knows that a version has ended |
 //! | [`database_copy`] | merging a later copy of this node's database into a restored one |
 //! | [`relocation`] | moving a file to another name |
 //! | `move_targets` | the moved files that travel with the rows of their old names |
@@ -85,6 +86,7 @@ mod publish;
 mod read;
 mod reserve;
 mod tombstones;
+mod traces;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

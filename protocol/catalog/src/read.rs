@@ -17,6 +17,7 @@ use crate::merge::{is_accounted_for, is_lost_there, only_published, published, v
 use crate::message::{ReadRequest, Request, Response, Survivors, cut_to_size};
 use crate::operation::{Answer, Goal, Operation, Progress, Stage, Tally};
 use crate::storage::{Result, Survivor};
+use crate::traces::VersionTraces;
 use crate::{Catalog, Event, Step, move_targets};
 
 /// The consecutive failures after which a replica counts as unreachable.
@@ -250,7 +251,13 @@ impl Catalog {
         let mut sent = Vec::new();
         for dot in known.iter().filter(|dot| !holds.contains(dot)) {
             let stub = step.storage.stub(dot)?;
-            if self.knowledge.contains(dot) || stub.is_some() {
+            // Only a published version counts as held.
+            let traces = VersionTraces {
+                is_held: false,
+                is_seen: self.knowledge.contains(dot),
+                has_stub: stub.is_some(),
+            };
+            if traces.has_ended() {
                 superseded.push(*dot);
             }
             if let Some(stub) = stub {

@@ -25,6 +25,7 @@ use crate::message::{
 };
 use crate::seen::{Seen, SeenSet};
 use crate::storage::{Result, Stub};
+use crate::traces::VersionTraces;
 use crate::{Catalog, Step, move_targets, tombstones};
 
 /// A bucket with at most this many origins is listed, not split.
@@ -250,13 +251,14 @@ impl Catalog {
         }
         let mut superseded = Vec::new();
         for dot in dots.iter().take(MAX_CHECKED) {
-            let stub = step.storage.stub(dot)?;
-            let known = self.knowledge.contains(dot) || stub.is_some();
-            let has_successor = match stub.and_then(|stub| stub.by) {
+            if !VersionTraces::read(&*step.storage, self.knowledge.seen(), dot)?.has_ended() {
+                continue;
+            }
+            let has_successor = match step.storage.stub(dot)?.and_then(|stub| stub.by) {
                 Some(by) => step.storage.survivor(&by)?.is_some() || step.storage.stub(&by)?.is_some(),
                 None => false,
             };
-            if known && !has_successor && step.storage.survivor(dot)?.is_none() {
+            if !has_successor {
                 superseded.push(*dot);
             }
         }
