@@ -174,6 +174,11 @@ impl Handle {
         self.tell(move |driver| driver.swim.set_fitness(fitness)).await
     }
 
+    /// See [`Swim::set_paused`].
+    pub async fn set_paused(&self, is_paused: bool) -> Result<(), GossipStoppedError> {
+        self.tell(move |driver| driver.swim.set_paused(is_paused)).await
+    }
+
     /// Announces the members that relay for this node.
     pub async fn set_relays(&self, relays: Vec<u64>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_relays(relays)).await

@@ -21,6 +21,7 @@ pub(super) struct FitnessCheck {
     pings: JoinSet<(NodeId, Option<Speed>)>,
     /// What gossip was told last.
     announced: Fitness,
+    is_gossip_paused: bool,
     /// What the catalog was told last.
     lagging: BTreeMap<NodeId, Responsiveness>,
     patience: Patience,
@@ -33,6 +34,7 @@ impl FitnessCheck {
             monitor: FitnessMonitor::new(handles.me, handles.swarm.links().now()),
             pings: JoinSet::new(),
             announced: Fitness::Fit,
+            is_gossip_paused: false,
             lagging: BTreeMap::new(),
             patience: Patience::Usual,
         }
@@ -46,7 +48,7 @@ impl FitnessCheck {
                 usual_commit: commits.usual(),
                 is_slow: commits.slow().is_some(),
                 is_stalled: commits.stalled(store.now()).is_some(),
-                is_crawling: commits.is_crawling(store.now()),
+                is_stalled_but_commits: commits.is_stalled_but_commits(store.now()),
                 is_idle: store.activity().is_idle(),
             }
         };
@@ -123,6 +125,21 @@ impl FitnessCheck {
         }
         Ok(())
     }
+
+    async fn pause_or_resume_gossip(&mut self) -> anyhow::Result<()> {
+        let is_paused = self.monitor.pauses_gossip();
+        if is_paused == self.is_gossip_paused {
+            return Ok(());
+        }
+        self.handles.gossip.set_paused(is_paused).await?;
+        self.is_gossip_paused = is_paused;
+        if is_paused {
+            warn!("the disk still hangs: this node pauses its gossip, so that the others repair its copies");
+        } else {
+            info!("the disk answers again: this node resumes its gossip");
+        }
+        Ok(())
+    }
 }
 
 impl Worker for FitnessCheck {
@@ -137,6 +154,7 @@ impl Worker for FitnessCheck {
         self.mark_unreached();
         self.mark_slower();
         self.announce().await?;
+        self.pause_or_resume_gossip().await?;
         self.report_lagging(&view)?;
         self.report_patience()?;
         Ok(Step::Idle)

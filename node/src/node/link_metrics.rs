@@ -37,7 +37,9 @@ impl LinkMetrics {
         [&self.round_trip, &self.throughput, &self.lagging].into_iter().for_each(Family::clear);
         for (peer, link) in links {
             let labels = vec![("peer", peer.to_string())];
-            self.lagging.get_or_create(&labels).set(f64::from(link.is_lagging(now) || link.is_outpaced()));
+            self.lagging
+                .get_or_create(&labels)
+                .set(f64::from(link.is_lagging(now) || link.is_slower_and_lagging()));
             if let Some(round_trip) = link.round_trip() {
                 self.round_trip.get_or_create(&labels).set(round_trip.as_secs_f64());
             }

@@ -1,5 +1,6 @@
 //! Answers for `kepler-XXXX.local` while this node is elected to.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +8,17 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use kepler_base::config::Config;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_members::local_names::{Candidate, Election, HolderTenure, HomeAddress, NameOffer};
+use kepler_members::local_names::{
+    CONNECT_WITHIN, Candidate, Election, HolderTenure, HomeAddress, NameOffer, SilentNeighbours,
+};
 use kepler_net::mdns::{ClaimState, Responder, home_address};
 use kepler_replication::Handles;
 use kepler_service::{ClusterAddress, HomeGateways};
-use tokio::time::Instant;
+use kepler_types::fitness::Grade;
+use kepler_types::node_id::NodeId;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 
 const ELECT_EVERY: Duration = Duration::from_secs(1);
@@ -28,6 +35,9 @@ pub(super) struct NameHolder {
     has_other_name: bool,
     tenure: HolderTenure,
     offer: NameOffer,
+    silent: SilentNeighbours,
+    /// The connections to silent neighbours. Each ends with whether it timed out.
+    connections: BTreeMap<NodeId, AbortOnDropHandle<bool>>,
     responder: Option<Responder>,
     failed_at: Option<Instant>,
     /// A machine that answers for the name and is no member.
@@ -44,6 +54,8 @@ impl NameHolder {
             has_other_name: config.security.certificate.is_some() || !config.network.public_urls.is_empty(),
             tenure: HolderTenure::default(),
             offer: NameOffer::default(),
+            silent: SilentNeighbours::default(),
+            connections: BTreeMap::new(),
             responder: None,
             failed_at: None,
             stranger: None,
@@ -81,6 +93,31 @@ impl NameHolder {
         Ok(())
     }
 
+    async fn check_silent_neighbours(&mut self, home: HomeAddress, candidates: &[Candidate]) -> Result<()> {
+        let voters = self
+            .handles
+            .roster_status
+            .borrow()
+            .roster()
+            .map(|it| BTreeSet::from_iter(it.members.keys().copied()));
+        let stopped = self.handles.gossip.clean_stops().await?;
+        let candidates =
+            Vec::from_iter(candidates.iter().copied().filter(|it| !stopped.contains_key(&it.id)));
+        let silent = self.silent.handle_candidates(home, &voters.unwrap_or_default(), &candidates);
+        let mut earlier = std::mem::take(&mut self.connections);
+        for Candidate { id, gateway, .. } in silent {
+            let connect = async move { timeout(CONNECT_WITHIN, TcpStream::connect(gateway)).await.is_err() };
+            match earlier.remove(&id) {
+                Some(ended) if ended.is_finished() => self.silent.handle_connection(id, ended.await?),
+                running => {
+                    let start = || AbortOnDropHandle::new(tokio::spawn(connect));
+                    self.connections.insert(id, running.unwrap_or_else(start));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn release(&mut self) {
         if self.responder.take().is_some() {
             info!("released the local name");
@@ -101,8 +138,15 @@ impl Worker for NameHolder {
         let served =
             home.map(|home| home.ip).filter(|ip| self.http_bind.is_unspecified() || self.http_bind == *ip);
         let is_withdrawn = self.failed_at.is_some_and(|at| at.elapsed() < WITHDRAW_FOR);
-        let offer = if is_withdrawn || self.offer.is_withdrawn() { None } else { served };
+        let offer = if is_withdrawn || self.offer.is_withdrawn() || self.silent.hide_majority() {
+            None
+        } else {
+            served
+        };
         let candidates = self.handles.gossip.offer_name(offer).await?;
+        if let Some(home) = home {
+            self.check_silent_neighbours(home, &candidates).await?;
+        }
         let election = home.and_then(|home| Election::hold(home, &candidates));
 
         let is_elected = election.is_some_and(|election| election.holder == Some(me.id));
@@ -111,7 +155,8 @@ impl Worker for NameHolder {
         }
         let own = served.map(|ip| SocketAddrV4::new(ip, me.metadata.http_port));
         if let Some((home, gateway)) = home.zip(own) {
-            let grade = view.fitness(&me.id).grade();
+            let grade =
+                if self.address.has_wrong_clock() { Grade::Unfit } else { view.fitness(&me.id).grade() };
             let own = Candidate { id: me.id, state: me.state, gateway, is_direct: true, grade };
             self.offer.handle_candidates(self.handles.store.now(), home, own, &candidates);
         }

@@ -241,7 +241,7 @@ mod tests {
     fn a_local_owner_never_waits_for_a_slow_or_distant_source() {
         let c = busy("c", 57);
         assert_eq!(source(&[busy("b", 11), c]), Some(id("c")));
-        assert_eq!(source(&[Target { responsiveness: Responsiveness::Late, ..busy("b", 57) }, c]), None);
+        assert_eq!(source(&[Target { responsiveness: Responsiveness::Lagging, ..busy("b", 57) }, c]), None);
         assert_eq!(source(&[target("b", 40, Some(30_000_000)), c]), None);
     }
 

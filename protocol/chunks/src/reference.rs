@@ -13,7 +13,7 @@
 //! When the absent member returns, the holders that took the reference may be off or have lost their disks. So it
 //! [adds the reference by itself](kepler_catalog::deferred).
 //!
-//! A sick or outpaced member counts as absent, unless the write fails without it: see [`left_out`].
+//! A sick or lagging member counts as absent, unless the write fails without it: see [`left_out`].
 
 use std::collections::BTreeSet;
 
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_sick_member_is_asked_only_in_a_second_pass_or_for_all() {
-        let members = members().ailing(1, kepler_types::fitness::Fitness::SlowDisk);
+        let members = members().sick(1, kepler_types::fitness::Fitness::SlowDisk);
         let cluster = members.seen_by(node(0));
         assert_eq!(left_out(&cluster, Durability::Quorum), [[node(1)].into(), BTreeSet::new()]);
         assert_eq!(left_out(&cluster, Durability::All), [BTreeSet::new()]);

@@ -5,7 +5,7 @@
 //! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
 //!    If the roster has changed meanwhile, all are placed again ([`Progress::check_roster`]).
 //! 2. Hints for the owners that lack a replica are queued on disk, so that they survive a crash.
-//!    Those for an outpaced member may share the commit of step 3.
+//!    Those for a lagging member may share the commit of step 3.
 //! 3. The catalog publishes the version, which makes the file visible. From here on the catalog owns the dot. If it
 //!    refuses, it *closes* the dot: it records that no version will ever have it.
 //!    The exception is [`Refusal::Unknown`], after which the version may still appear.
@@ -153,17 +153,17 @@ impl Progress {
         std::mem::take(&mut self.owed)
     }
 
-    /// Takes the hints if they may share the version's commit. Beside an outpaced member every write has some.
+    /// Takes the hints if they may share the version's commit. Beside a lagging member every write has some.
     ///
     /// Any other hint may be due to this node's own disk, and a write can be refused for that only before it is published.
     /// A `fast` version without hints counts as replicated, so its hints come first too.
     pub fn take_owed_with_version(
         &mut self,
         durability: Durability,
-        is_outpaced: impl Fn(NodeId) -> bool,
+        is_slower_and_lagging: impl Fn(NodeId) -> bool,
     ) -> Vec<OwedCopy> {
         let may_share =
-            durability != Durability::Fast && self.owed.iter().all(|copy| is_outpaced(copy.target));
+            durability != Durability::Fast && self.owed.iter().all(|copy| is_slower_and_lagging(copy.target));
         if may_share { self.take_owed() } else { Vec::new() }
     }
 
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_hints_for_outpaced_members_share_the_commit_of_a_quorum_version() {
+    fn only_hints_for_lagging_members_share_the_commit_of_a_quorum_version() {
         let shared = |durability, owed: &[&str]| {
             let mut progress = Progress::new(dot(), Some(1));
             progress.placed(ChunkId::of(Codec::Raw, b"x"), &nodes(&["b"]), &nodes(owed));

@@ -3,7 +3,7 @@
 //! The node and the simulator drive a [`ChunkWrite`]. It tries shards first ([`placement`]), and falls back to a quorum write
 //! of copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
 //!
-//! A client's write treats a sick or outpaced owner that it does not need as absent: the owner is owed the chunk, or the
+//! A client's write treats a sick or lagging owner that it does not need as absent: the owner is owed the chunk, or the
 //! version gets deferred references. Background work asks every owner.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -314,7 +314,7 @@ impl ChunkWrite {
             // Late copies do not count: a write can do without a copy, so it gives up on one much sooner.
             let is_slow = !cluster.view.fitness(&peer).is_fit()
                 || link.is_left_out_of_stripes(now)
-                || link.is_outpaced();
+                || link.is_slower_and_lagging();
             match cluster.responsiveness(peer) {
                 Responsiveness::Unreached => {}
                 _ if self.terms.durability == Durability::All => continue,

@@ -5,7 +5,8 @@
 //!
 //! A symptom must last before it counts, so a disk that spins up or a busy moment changes nothing. Slow is relative: equal
 //! machines are all fit, and so is a cluster of one. A slow or unfit node keeps running, because it may be needed for a majority.
-//! While it is needed, it is unfit only as long as it cannot work at all.
+//! While it is needed, it is unfit only as long as it cannot work at all. One that is not needed pauses its gossip once its
+//! disk has hung for long, so that the others repair its copies.
 
 mod pings;
 mod slower_peers;
@@ -32,14 +33,18 @@ const OWN_PAUSE: Duration = Duration::from_secs(4);
 /// How long a disk must be stalled. A commit counts as stalled after 9 s, and a sleeping disk may take 15 s to spin up.
 const HUNG_AFTER: Duration = Duration::from_secs(10);
 
-/// How long a node must be slower than its peers.
+/// How long a disk must finish no commit before its node pauses its gossip.
+const PAUSE_AFTER: Duration = Duration::from_secs(600);
+
+/// How long a node must be slower than its peers: usually, and with commits of [`VERY_SLOW_COMMIT`].
 const SLOW_AFTER: Duration = Duration::from_secs(20);
+const VERY_SLOW_AFTER: Duration = Duration::from_secs(8);
 
 /// How long the symptom of a verdict must be gone.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 
 /// With commits of this length a write may miss its usual deadline, however fast the peers are.
-const CRAWLING_COMMIT: Duration = Duration::from_secs(1);
+const VERY_SLOW_COMMIT: Duration = Duration::from_secs(1);
 
 /// How many times slower than its peers a slow node is.
 const SLOWDOWN: u32 = 10;
@@ -74,7 +79,7 @@ pub struct DiskObservations {
     /// Whether it is too slow for a write's usual deadline.
     pub is_stalled: bool,
     /// Whether it is stalled, but its commits still end.
-    pub is_crawling: bool,
+    pub is_stalled_but_commits: bool,
     /// Whether nothing was written for a while. An idle node pings less often.
     pub is_idle: bool,
 }
@@ -88,6 +93,9 @@ pub struct FitnessMonitor {
     confirmed: Instant,
     /// The present symptoms, each with its beginning.
     symptoms: Vec<(Fitness, Instant)>,
+    /// Since when the disk has finished no commit.
+    hung_since: Option<Instant>,
+    pauses_gossip: bool,
     speed: Speed,
     pings: Pings,
     slower: BTreeSet<NodeId>,
@@ -101,6 +109,8 @@ impl FitnessMonitor {
             verdict: Fitness::Fit,
             confirmed: now,
             symptoms: Vec::new(),
+            hung_since: None,
+            pauses_gossip: false,
             speed: Speed::default(),
             pings: Pings::default(),
             slower: BTreeSet::new(),
@@ -113,6 +123,7 @@ impl FitnessMonitor {
         if now.since(self.ticked) >= OWN_PAUSE {
             self.pings.discount_losses(now);
             self.symptoms.clear();
+            self.hung_since = None;
         }
         self.ticked = now;
         let slower = slower_peers::find(observed, &Vec::from_iter(self.peers(observed)));
@@ -123,6 +134,7 @@ impl FitnessMonitor {
         let is_needed = observed.roster.is_some_and(|roster| roster.relies_on(self.me, observed.view));
         self.note_symptoms(observed, is_needed);
         self.judge(now, is_needed);
+        self.decide_pause(observed, is_needed);
     }
 
     /// The next ping to send. Report its end to [`FitnessMonitor::handle_ping_result`].
@@ -138,6 +150,11 @@ impl FitnessMonitor {
     /// The verdict to announce.
     pub const fn fitness(&self) -> Fitness {
         self.verdict
+    }
+
+    /// Whether to pause gossip. Pass it to [`Swim::set_paused`](crate::swim::Swim::set_paused) after the verdict.
+    pub const fn pauses_gossip(&self) -> bool {
+        self.pauses_gossip
     }
 
     /// The figures with which this node answers a ping.
@@ -157,7 +174,7 @@ impl FitnessMonitor {
 
     fn note_symptoms(&mut self, observed: &Observations<'_>, is_needed: bool) {
         let disk = observed.disk;
-        let is_worth_waiting_for = is_needed && disk.is_crawling;
+        let is_worth_waiting_for = is_needed && disk.is_stalled_but_commits;
         let worst_first = [
             (Fitness::HungDisk, disk.is_stalled && !is_worth_waiting_for),
             (Fitness::CutOff, self.is_cut_off(observed)),
@@ -178,7 +195,8 @@ impl FitnessMonitor {
         if has_symptom {
             self.confirmed = now;
         }
-        let lasting = self.symptoms.iter().find(|(symptom, began)| now.since(*began) >= must_last(*symptom));
+        let lasting =
+            self.symptoms.iter().find(|(symptom, began)| now.since(*began) >= self.must_last(*symptom));
         let found = lasting.map_or(Fitness::Fit, |(symptom, _)| *symptom);
         let is_urgent = is_needed && self.verdict.is_unfit();
         let has_recovered = !has_symptom && (is_urgent || now.since(self.confirmed) >= RECOVERED_AFTER);
@@ -186,6 +204,30 @@ impl FitnessMonitor {
             self.verdict = found;
             self.confirmed = now;
         }
+    }
+
+    fn must_last(&self, symptom: Fitness) -> Duration {
+        match symptom {
+            Fitness::HungDisk => HUNG_AFTER,
+            Fitness::SlowDisk if self.speed.commit >= Some(VERY_SLOW_COMMIT) => VERY_SLOW_AFTER,
+            Fitness::SlowDisk | Fitness::SlowLinks => SLOW_AFTER,
+            // A peer counts as unreached only after a while.
+            Fitness::CutOff | Fitness::Fit => Duration::ZERO,
+        }
+    }
+
+    /// A paused node cannot learn that it is needed. So only one that cannot work at all pauses, and one commit ends that.
+    fn decide_pause(&mut self, observed: &Observations<'_>, is_needed: bool) {
+        if !observed.disk.is_stalled || observed.disk.is_stalled_but_commits {
+            self.hung_since = None;
+            self.pauses_gossip = false;
+            return;
+        }
+        let hung_for = observed.now.since(*self.hung_since.get_or_insert(observed.now));
+        let working = self.peers(observed).filter(|peer| observed.view.is_working(peer)).count();
+        let others_suffice =
+            !is_needed && observed.roster.is_some_and(|roster| working > roster.members.len() / 2);
+        self.pauses_gossip |= hung_for >= PAUSE_AFTER && others_suffice;
     }
 
     /// The other members of the roster that gossip.
@@ -207,16 +249,17 @@ impl FitnessMonitor {
     fn has_slow_disk(&self, observed: &Observations<'_>, is_needed: bool) -> bool {
         let Some(own) = self.speed.commit else { return false };
         let is_much_faster = |speed: Speed| speed.commit.is_some_and(|theirs| theirs <= own / SLOWDOWN);
-        let delays_writes = is_needed && own >= CRAWLING_COMMIT;
-        observed.disk.is_slow && (delays_writes || self.is_outpaced(observed, is_much_faster))
+        let delays_writes = is_needed && own >= VERY_SLOW_COMMIT;
+        observed.disk.is_slow && (delays_writes || self.has_faster_peers(observed, is_much_faster))
     }
 
     /// A machine that has no peer in its home is slow for all of them, which is no fault. An unmeasured link may be fast.
     fn has_slow_links(&self, observed: &Observations<'_>) -> bool {
         let Some(own) = self.speed.bytes_per_second else { return false };
-        // An unfit peer takes chunks slowly over any link.
-        let working = || self.peers(observed).filter(|peer| !observed.view.fitness(peer).is_unfit());
-        let links = || working().map(observed.link);
+        // A peer that is unfit or has a slow disk takes chunks slowly over any link.
+        let shows_link =
+            |peer: &NodeId| observed.view.is_working(peer) && !observed.view.fitness(peer).blames_disk();
+        let links = || self.peers(observed).filter(shows_link).map(observed.link);
         let is_much_faster =
             |speed: Speed| speed.bytes_per_second.is_some_and(|theirs| theirs / u64::from(SLOWDOWN) >= own);
         let counts_for =
@@ -225,22 +268,13 @@ impl FitnessMonitor {
             && links().any(|link| observed.now.since(link.unthrottled_at()) < counts_for)
             && links().all(|link| link.unthrottled_rate().is_some())
             && links().any(|link| !link.is_distant())
-            && self.is_outpaced(observed, is_much_faster)
+            && self.has_faster_peers(observed, is_much_faster)
     }
 
     /// Whether at least half of the peers are much faster.
-    fn is_outpaced(&self, observed: &Observations<'_>, is_much_faster: impl Fn(Speed) -> bool) -> bool {
+    fn has_faster_peers(&self, observed: &Observations<'_>, is_much_faster: impl Fn(Speed) -> bool) -> bool {
         let faster = self.peers(observed).filter(|peer| is_much_faster(self.pings.speed_of(peer))).count();
         faster > 0 && 2 * faster >= self.peers(observed).count()
-    }
-}
-
-const fn must_last(symptom: Fitness) -> Duration {
-    match symptom {
-        Fitness::HungDisk => HUNG_AFTER,
-        Fitness::SlowDisk | Fitness::SlowLinks => SLOW_AFTER,
-        // A peer counts as unreached only after a while.
-        Fitness::CutOff | Fitness::Fit => Duration::ZERO,
     }
 }
 

@@ -6,6 +6,7 @@
 mod holder;
 mod offer;
 mod search;
+mod silent_neighbours;
 
 use std::net::Ipv4Addr;
 
@@ -16,6 +17,7 @@ use sha2::{Digest as _, Sha256};
 pub use self::holder::{Candidate, Election, HolderTenure};
 pub use self::offer::NameOffer;
 pub use self::search::MemberSearch;
+pub use self::silent_neighbours::{CONNECT_WITHIN, SilentNeighbours};
 
 /// The name that a member answers for. It reveals neither id, and differs between clusters whose members have the same names.
 pub fn member_name(cluster: ClusterId, member: NodeId) -> String {

@@ -169,6 +169,8 @@ pub struct Swim {
     synced: bool,
     /// This node has announced that it stops.
     stopped: bool,
+    /// While gossip is paused: the statement with which this node has announced that.
+    paused: Option<Arc<Record>>,
 }
 
 impl Swim {
@@ -221,6 +223,7 @@ impl Swim {
             doubted_at: now,
             synced: false,
             stopped: false,
+            paused: None,
             ready: false,
             rng,
             config,
@@ -320,7 +323,8 @@ impl Swim {
             None => View::without_ring(all),
         };
         let statements = std::iter::once(own).chain(self.members.iter().map(|(_, m)| m.statement()));
-        view.with_fitness(statements.map(|statement| (statement.id, statement.fitness)))
+        let paused = self.members.iter().filter(|(_, m)| m.statement().is_pause()).map(|(_, m)| m.id());
+        view.with_fitness(statements.map(|statement| (statement.id, statement.fitness))).with_paused(paused)
     }
 
     /// Sets the adopted roster. From now on other clusters are ignored, and only roster members are on the ring.
@@ -399,7 +403,7 @@ impl Swim {
 
     /// When [`Swim::handle_timeout`] wants to be called.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        if self.stopped {
+        if self.stopped || self.paused.is_some() {
             return None;
         }
         let gossip = (!self.broadcasts.is_empty()).then_some(self.gossip_at);

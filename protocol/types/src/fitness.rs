@@ -104,9 +104,9 @@ pub enum Responsiveness {
     /// It is much slower than the quickest majority, so reads prefer the others. It may not fall behind, so writes await it.
     Slower,
     /// It is much slower than the quickest majority, and is awaited only if it is needed.
-    Outpaced,
+    SlowerAndLagging,
     /// It says that it is slow, or it is regularly late. It is awaited only if it is needed.
-    Late,
+    Lagging,
     /// It says that it is unfit. It gets a client's chunks only if it is needed.
     Unfit,
     /// It gossips, but has answered no ping for a while. A request does not count on it.
@@ -121,9 +121,9 @@ impl Responsiveness {
         } else if fitness.is_unfit() {
             Self::Unfit
         } else if !fitness.is_fit() || link.is_lagging(now) {
-            Self::Late
-        } else if link.is_outpaced() {
-            Self::Outpaced
+            Self::Lagging
+        } else if link.is_slower_and_lagging() {
+            Self::SlowerAndLagging
         } else if link.is_slower() {
             Self::Slower
         } else {

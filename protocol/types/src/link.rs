@@ -240,7 +240,7 @@ impl Link {
     }
 
     /// Whether writes go on without the peer, because it is slower and may fall behind.
-    pub const fn is_outpaced(&self) -> bool {
+    pub const fn is_slower_and_lagging(&self) -> bool {
         self.is_slower && self.may_fall_behind
     }
 

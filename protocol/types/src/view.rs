@@ -167,7 +167,7 @@ pub struct View {
     ring: Ring,
     pub(crate) fitted: FittedTokens,
     /// The members that say that they are not fit.
-    ailing: BTreeMap<NodeId, Fitness>,
+    verdicts: BTreeMap<NodeId, Fitness>,
     /// The fenced members, with their states in gossip.
     fenced: BTreeMap<NodeId, State>,
 }
@@ -206,7 +206,13 @@ impl View {
                 member.state = State::Dead;
             }
         }
-        Self { members, ring: Ring::default(), fitted: FittedTokens::new(), ailing: BTreeMap::new(), fenced }
+        Self {
+            members,
+            ring: Ring::default(),
+            fitted: FittedTokens::new(),
+            verdicts: BTreeMap::new(),
+            fenced,
+        }
     }
 
     /// Whether a member runs a release that is too old to work with this one. One that is off may return upgraded.
@@ -223,14 +229,26 @@ impl View {
     #[must_use]
     pub fn with_fitness(mut self, verdicts: impl IntoIterator<Item = (NodeId, Fitness)>) -> Self {
         let is_reachable = |id: &NodeId| self.members.get(id).is_some_and(|m| m.state.is_reachable());
-        let ailing = verdicts.into_iter().filter(|(id, fitness)| !fitness.is_fit() && is_reachable(id));
-        self.ailing = ailing.collect();
+        let verdicts = verdicts.into_iter().filter(|(id, fitness)| !fitness.is_fit() && is_reachable(id));
+        self.verdicts = verdicts.collect();
+        self
+    }
+
+    /// The same view, in which these members have paused their gossip because of a hung disk.
+    #[must_use]
+    pub fn with_paused(mut self, members: impl IntoIterator<Item = NodeId>) -> Self {
+        self.verdicts.extend(members.into_iter().map(|id| (id, Fitness::HungDisk)));
         self
     }
 
     /// What a member says of its fitness. One that says nothing counts as fit.
     pub fn fitness(&self, id: &NodeId) -> Fitness {
-        self.ailing.get(id).copied().unwrap_or_default()
+        self.verdicts.get(id).copied().unwrap_or_default()
+    }
+
+    /// Whether a member can be given a job: it gossips, and does not say that it is unfit. A suspect or slow one can.
+    pub fn is_working(&self, id: &NodeId) -> bool {
+        self.member(id).is_some_and(|member| member.state.is_reachable()) && !self.fitness(id).is_unfit()
     }
 
     /// All members, by id, this node among them.
@@ -362,9 +380,24 @@ mod tests {
     fn fitness_moves_nothing_and_ends_with_a_death() {
         let view = View::new(1 << 30, [Member::sample("a", State::Alive), Member::sample("b", State::Dead)]);
         let ids: [NodeId; 2] = ["a", "b"].map(|id| id.parse().unwrap());
-        let ailing = view.clone().with_fitness(ids.map(|id| (id, Fitness::HungDisk)));
-        assert_eq!(ids.map(|id| ailing.fitness(&id)), [Fitness::HungDisk, Fitness::Fit]);
-        assert!(ailing.ring() == view.ring());
+        let sick = view.clone().with_fitness(ids.map(|id| (id, Fitness::HungDisk)));
+        assert_eq!(ids.map(|id| sick.fitness(&id)), [Fitness::HungDisk, Fitness::Fit]);
+        assert!(sick.ring() == view.ring());
+    }
+
+    #[test]
+    fn a_member_is_working_unless_it_is_gone_or_unfit() {
+        for (state, fitness, is_working) in [
+            (State::Suspect, Fitness::Fit, true),
+            (State::Alive, Fitness::SlowDisk, true),
+            (State::Alive, Fitness::HungDisk, false),
+            (State::Alive, Fitness::CutOff, false),
+            (State::Dead, Fitness::Fit, false),
+        ] {
+            let member = Member::sample("a", state);
+            let view = View::without_ring([member.clone()]).with_fitness([(member.id, fitness)]);
+            assert_eq!(view.is_working(&member.id), is_working, "{state:?}, {fitness:?}");
+        }
     }
 
     #[test]

@@ -102,8 +102,8 @@ async fn a_write_does_not_wait_for_one_distant_member_unless_it_is_asked_to() ->
         let _ = patient.put("patient", random_bytes(written, 100)).await;
         let receipt = hasty.put("hasty", random_bytes(written, 200)).await;
         receipt.is_ok_and(|receipt| receipt.replicas.nodes.len() == 2 && receipt.replicas.queued.len() == 1)
-            && hasty.log().contains("Outpaced")
-            && patient.log().contains("Slower")
+            && hasty.log().contains("SlowerAndLagging")
+            && patient.log().contains(": Slower}")
     })
     .await?;
     ensure!(patient.put("patient", "last").await?.replicas.acked == 3);

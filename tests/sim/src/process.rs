@@ -393,8 +393,8 @@ pub trait Process: Sized + 'static {
     fn has_reserved(&self, _: &Dot) -> bool {
         false
     }
-    /// Whether it believes that a member can be reached.
-    fn is_reachable(&self, _: &NodeId) -> bool {
+    /// Whether it believes that a member is working.
+    fn is_working(&self, _: &NodeId) -> bool {
         true
     }
     /// The number of its roster.

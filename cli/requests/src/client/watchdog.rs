@@ -117,7 +117,10 @@ impl Client {
             let reason = match condition {
                 Condition::Silent => "it stopped responding",
                 Condition::Unfit => "it is no longer ready",
+                // A request with patience cannot simply be sent again, and a slow node will finish it.
+                Condition::Slow if patience.is_zero() => "it has become slow",
                 Condition::Fit | Condition::Slow | Condition::Unknown => {
+                    self.leave_for_better(node, condition).await;
                     sick_since = None;
                     continue;
                 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kepler_base::throttle::Throttle;
@@ -214,9 +215,9 @@ impl Link {
     pub(super) fn flow(&self, direction: Direction, bytes: u64, pace: Option<Pace>) -> Flow<'_> {
         let is_metered = bytes > SMALL_BYTES as u64;
         let on_uplink = is_metered && direction == Direction::Send && self.measured().is_distant();
-        let is_unthrottled = is_metered && pace.is_none();
+        let shows_link = AtomicBool::new(is_metered && pace.is_none());
         let flow =
-            Flow { link: self, direction, is_metered, is_unthrottled, on_uplink, progress: Mutex::default() };
+            Flow { link: self, direction, is_metered, shows_link, on_uplink, progress: Mutex::default() };
         flow.on_meters(link::Meter::begin);
         flow
     }
@@ -288,7 +289,8 @@ pub(super) struct Flow<'a> {
     link: &'a Link,
     direction: Direction,
     is_metered: bool,
-    is_unthrottled: bool,
+    /// Whether only the link sets its pace: neither a throttle nor the peer's disk.
+    shows_link: AtomicBool,
     on_uplink: bool,
     progress: Mutex<Progress>,
 }
@@ -305,6 +307,13 @@ impl Flow<'_> {
     pub(super) fn advance(&self, bytes: usize) {
         let may_buffer = if self.direction == Direction::Send { BUFFERED_BYTES } else { 0 };
         self.count(bytes as u64, may_buffer);
+    }
+
+    /// All is written. The wait for the answer includes the peer's sync, so it says nothing of the link.
+    pub(super) fn await_answer(&self) {
+        if self.shows_link.swap(false, Ordering::Relaxed) {
+            self.link.record(|link, _| link.unthrottled_mut().end());
+        }
     }
 
     /// All that was written has arrived.
@@ -333,7 +342,7 @@ impl Flow<'_> {
         if self.is_metered {
             self.link.record(|link, now| change(&mut link.half_mut(self.direction).meter, now));
         }
-        if self.is_unthrottled {
+        if self.shows_link.load(Ordering::Relaxed) {
             self.link.record(|link, now| change(link.unthrottled_mut(), now));
         }
         if self.on_uplink {
@@ -408,6 +417,18 @@ mod tests {
         assert_eq!(depths(12_000_000), [4, 4, 4]);
         assert_eq!(depths(110_000_000), [4, 5, 10]);
         assert_eq!(depths(1_000_000_000), [4, 5, 12]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_sync_of_a_peer_does_not_lower_the_rate_of_its_link() {
+        let link = link(&Links::default());
+        let flow = link.flow(Direction::Send, CHUNK, None);
+        tokio::time::advance(Duration::from_millis(40)).await;
+        flow.advance(CHUNK as usize);
+        flow.await_answer();
+        tokio::time::advance(Duration::from_secs(2)).await;
+        flow.complete();
+        assert!(link.measured().unthrottled_rate() > Some(50_000_000));
     }
 
     #[tokio::test]

@@ -280,7 +280,11 @@ async fn send(
 ) -> Result<Reply, StreamError> {
     let (mut reader, mut writer) = io.split();
     let flow = hop.link.flow(Direction::Send, slices.iter().map(|slice| slice.len() as u64).sum(), pace);
-    let sending = write_chunk(&mut writer, slices, pace, hop, &flow, hop.limits.stall);
+    let sending = async {
+        write_chunk(&mut writer, slices, pace, hop, &flow, hop.limits.stall).await?;
+        flow.await_answer();
+        Ok(())
+    };
     let answer = async {
         loop {
             match read_message(&mut reader, MAX_REPLY_BYTES).await? {

@@ -125,7 +125,7 @@ impl Runner {
             if !is_mine {
                 continue;
             }
-            let due = state.due(&backup, wall_clock(), |holder| holder != me && names.is_reachable(&holder));
+            let due = state.due(&backup, wall_clock(), |holder| holder != me && names.is_working(&holder));
             let Some(task) = due else { continue };
             // After a jump of the clock, a periodic run waits until it is clear which date its snapshot has.
             let is_periodic = task == BackupTask::Run && state.queued.is_empty() && state.last.is_some();

@@ -2,6 +2,7 @@
 //!
 //! Each node has a log of its own, and a cursor is a position in one of them. A node that gets another member's cursor, as
 //! happens behind a load balancer, reads that member's log. It waits by itself, so that no call between members is held open.
+//! It refuses the cursor of a member that is less fit than itself, so that a client that leaves a sick node leaves its log too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +20,8 @@ use kepler_types::access::{Caller, Grant, Right};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
-use tokio::sync::broadcast;
+use kepler_types::view::View;
+use tokio::sync::{broadcast, watch};
 
 use crate::ReadError;
 use crate::storage::change_log::{ChangeLog, filter};
@@ -98,7 +100,7 @@ pub struct FeedPage {
 pub enum FeedError {
     /// The client has to list again.
     #[error(
-        "the cursor has expired, or is from another database or a node that is down: get a new one, then list again"
+        "the cursor has expired, or is from another database or a node that is down or sick: get a new one, then list again"
     )]
     CursorGone,
     /// The caller lost its access while it waited.
@@ -114,6 +116,7 @@ pub struct Feed {
     me: NodeId,
     log: ChangeLog,
     members: Arc<Members>,
+    view: watch::Receiver<Arc<View>>,
     records: Records,
     events: broadcast::Sender<Event>,
     chunk_size: usize,
@@ -122,7 +125,15 @@ pub struct Feed {
 impl Feed {
     pub(crate) fn new(storage: &Storage) -> Self {
         let Storage { config, handles, change_log: log, members, records, .. } = storage.clone();
-        Self { me: handles.me, log, members, records, events: handles.events, chunk_size: config.chunk_size }
+        Self {
+            me: handles.me,
+            log,
+            members,
+            view: handles.view,
+            records,
+            events: handles.events,
+            chunk_size: config.chunk_size,
+        }
     }
 
     /// The next page of the names that `grants` allow to list. While there are none, it waits until `timeout` ends.
@@ -198,7 +209,10 @@ impl Feed {
             return Ok(self.me);
         }
         self.log.names.check_caught_up()?;
-        self.members.reachable().into_iter().find(|node| hint_of(*node) == hint).ok_or(FeedError::CursorGone)
+        let node = self.members.reachable().into_iter().find(|node| hint_of(*node) == hint);
+        let view = self.view.borrow();
+        let grade = |node: &NodeId| view.fitness(node).grade();
+        node.filter(|node| grade(node) <= grade(&self.me)).ok_or(FeedError::CursorGone)
     }
 
     async fn read_log(&self, node: NodeId, query: &FeedQuery) -> Result<FeedChanges, FeedError> {

@@ -391,8 +391,8 @@ impl Surroundings for Folders {
         self.running.lock().contains(job)
     }
 
-    fn is_reachable(&self, node: &NodeId) -> bool {
-        self.names.is_reachable(node)
+    fn is_working(&self, node: &NodeId) -> bool {
+        self.names.is_working(node)
     }
 
     fn looks_after(&self, name: &Name) -> bool {

@@ -421,9 +421,14 @@ impl Names {
         self.view.borrow().member(node).is_some_and(|member| member.state.is_reachable())
     }
 
-    /// Whether this node is the first reachable home replica of a name, which does the name's background work.
+    /// See [`View::is_working`].
+    pub fn is_working(&self, node: &NodeId) -> bool {
+        self.view.borrow().is_working(node)
+    }
+
+    /// Whether this node is the first working home replica of a name, which does the name's background work.
     pub fn looks_after(&self, name: &Name) -> bool {
         let homes = self.roster_status.borrow().homes(name.key());
-        homes.iter().find(|node| self.is_reachable(node)) == Some(&self.me)
+        homes.iter().find(|node| self.is_working(node)) == Some(&self.me)
     }
 }

@@ -11,6 +11,9 @@ const COMMITS: usize = 8;
 /// A commit that takes this long is slow: twenty times what a hard disk needs.
 const SLOW: Duration = Duration::from_millis(200);
 
+/// Half as many commits of this length suffice.
+const VERY_SLOW: Duration = Duration::from_secs(1);
+
 /// A write needs three commits in a row. If each takes this long, it cannot be answered within its 10 s.
 const STALLED: Duration = Duration::from_secs(3);
 
@@ -52,7 +55,8 @@ impl CommitTimes {
 
     /// The same, if the disk is slow.
     pub fn slow(&self) -> Option<Duration> {
-        if self.latest.iter().all(|took| *took >= SLOW) { self.usual() } else { None }
+        let all_took = |count, least| self.latest.iter().take(count).all(|took| *took >= least);
+        self.usual().filter(|_| all_took(COMMITS, SLOW) || all_took(COMMITS / 2, VERY_SLOW))
     }
 
     /// How long the commit in progress has taken so far.
@@ -73,7 +77,7 @@ impl CommitTimes {
     }
 
     /// Whether the disk is stalled, but its commits still end.
-    pub fn is_crawling(&self, now: Instant) -> bool {
+    pub fn is_stalled_but_commits(&self, now: Instant) -> bool {
         self.stalled(now).is_some() && self.running(now).is_none_or(|took| took < HUNG)
     }
 }
@@ -105,13 +109,26 @@ mod tests {
     }
 
     #[test]
+    fn a_shorter_run_of_very_slow_commits_suffices() {
+        let mut times = CommitTimes::default();
+        for millis in [5, 5, 5, 5, 2000, 2000, 2000, 2000] {
+            assert_eq!(times.slow(), None);
+            commit(&mut times, 0, millis);
+        }
+        assert_eq!(times.slow(), Some(Duration::from_secs(2)));
+    }
+
+    #[test]
     fn a_disk_is_stalled_from_its_second_very_slow_commit_until_a_faster_one_or_a_pause() {
         let mut times = CommitTimes::default();
         commit(&mut times, 0, 5000);
         times.begin(at(5000));
         assert_eq!(times.stalled(at(7999)), None, "one pause is no stall");
         assert_eq!(times.stalled(at(8000)), Some(Duration::from_secs(5)));
-        assert_eq!([7999, 8000, 14_000].map(|now| times.is_crawling(at(now))), [false, true, false]);
+        assert_eq!(
+            [7999, 8000, 14_000].map(|now| times.is_stalled_but_commits(at(now))),
+            [false, true, false]
+        );
         times.end(at(10_000));
         assert!(times.stalled(at(19_999)).is_some() && times.stalled(at(20_000)).is_none());
         commit(&mut times, 10_000, 300);

@@ -22,7 +22,7 @@ impl Roster {
     pub fn patience(&self, view: &View) -> Patience {
         let slow =
             self.members.keys().find(|id| view.fitness(id) == Fitness::SlowDisk && is_running(view, id));
-        let working = self.members.keys().filter(|id| is_running(view, id) && !view.fitness(id).is_unfit());
+        let working = self.members.keys().filter(|id| is_running(view, id) && view.is_working(id));
         if slow.is_some_and(|id| self.relies_on(*id, view)) && working.count() > self.members.len() / 2 {
             Patience::Extended
         } else {

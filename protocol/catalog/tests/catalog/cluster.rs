@@ -680,13 +680,13 @@ fn beside_sick_member(responsiveness: Responsiveness) -> Net {
 
 #[test]
 fn a_listing_does_not_wait_for_a_lagging_member_unless_it_needs_it() {
-    let mut net = beside_sick_member(Responsiveness::Late);
+    let mut net = beside_sick_member(Responsiveness::Lagging);
     net.cut.extend([(2, 0)]);
     let asked = net.now;
     assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Majority));
     assert!(net.now.since(asked) < Duration::from_millis(300), "it has waited for the timeout");
 
-    let mut net = beside_sick_member(Responsiveness::Late);
+    let mut net = beside_sick_member(Responsiveness::Lagging);
     net.cut.extend([(1, 0)]);
     assert_eq!(net.ask(0, Command::Sync), Outcome::Synced(Consistency::Majority));
 }
@@ -700,7 +700,7 @@ fn a_listing_does_not_count_on_an_unreached_member() {
 }
 
 #[test]
-fn a_write_awaits_a_slower_member_unless_it_is_outpaced_and_all_awaits_both() {
+fn a_write_awaits_a_slower_member_unless_it_is_slower_and_lagging_and_all_awaits_both() {
     let fewest_acks = |responsiveness, durability| {
         let mut net = beside_sick_member(responsiveness);
         let acks =
@@ -711,13 +711,13 @@ fn a_write_awaits_a_slower_member_unless_it_is_outpaced_and_all_awaits_both() {
         acks.min().unwrap()
     };
     assert_eq!(fewest_acks(Responsiveness::Slower, QUORUM), 3);
-    assert_eq!(fewest_acks(Responsiveness::Outpaced, QUORUM), 2);
-    assert_eq!(fewest_acks(Responsiveness::Outpaced, Durability::All), 3);
+    assert_eq!(fewest_acks(Responsiveness::SlowerAndLagging, QUORUM), 2);
+    assert_eq!(fewest_acks(Responsiveness::SlowerAndLagging, Durability::All), 3);
 }
 
 #[test]
-fn an_outpaced_member_gets_a_conditional_write_that_ends_before_its_first_answer() {
-    let mut net = beside_sick_member(Responsiveness::Outpaced);
+fn a_lagging_member_gets_a_conditional_write_that_ends_before_its_first_answer() {
+    let mut net = beside_sick_member(Responsiveness::SlowerAndLagging);
     net.cut.extend([(2, 0), (2, 1), (1, 2)]);
     let written = dot_of(&net.put(0, &name("x"), 1, Precondition::Absent, QUORUM));
     net.run_for(Duration::from_millis(100));

@@ -40,7 +40,7 @@ impl Members {
     }
 
     /// The same members, of which the one with this index says so of itself.
-    pub(crate) fn ailing(self, index: usize, fitness: Fitness) -> Self {
+    pub(crate) fn sick(self, index: usize, fitness: Fitness) -> Self {
         Self { view: self.view.with_fitness([(node(index), fitness)]), ..self }
     }
 

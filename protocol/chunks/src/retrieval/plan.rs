@@ -148,8 +148,10 @@ impl Retrieval {
         let is_trial = shard.is_some() && !is_parity && !is_measured && half.queued == 0;
         let sickness = match cluster.responsiveness(node) {
             // The link's own figures show how much slower it is.
-            Responsiveness::Prompt | Responsiveness::Slower | Responsiveness::Outpaced => Duration::ZERO,
-            Responsiveness::Late => HEDGE_AFTER,
+            Responsiveness::Prompt | Responsiveness::Slower | Responsiveness::SlowerAndLagging => {
+                Duration::ZERO
+            }
+            Responsiveness::Lagging => HEDGE_AFTER,
             Responsiveness::Unfit => HUNG_COST,
             Responsiveness::Unreached => SUSPECT_COST,
         };

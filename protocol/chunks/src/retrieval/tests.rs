@@ -241,7 +241,7 @@ fn a_shard_that_spoils_the_decoding_is_left_out() {
 
 #[test]
 fn a_sick_holder_and_a_late_own_disk_are_asked_only_if_no_other_holder_is_left() {
-    let members = Members::new(&[State::Alive; 3], None).ailing(1, Fitness::HungDisk);
+    let members = Members::new(&[State::Alive; 3], None).sick(1, Fitness::HungDisk);
     let cluster = members.seen_by(node(0));
     for (holders, avoids_own_disk, expected) in
         [(&[1, 0, 2][..], false, 0), (&[1, 0, 2], true, 2), (&[0], true, 0), (&[1], false, 1)]

@@ -37,7 +37,7 @@ struct Situation {
 impl Situation {
     fn new(states: &[State], redundancy: Option<Redundancy>, fitness: Fitness) -> Self {
         Self {
-            members: Members::new(states, redundancy).ailing(2, fitness),
+            members: Members::new(states, redundancy).sick(2, fitness),
             durability: Durability::Quorum,
             link: Link::default(),
             delay: Duration::from_secs(1),

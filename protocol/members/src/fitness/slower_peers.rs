@@ -79,7 +79,8 @@ impl Measure {
         let mut times = Vec::new();
         for peer in peers {
             let link = (observed.link)(*peer);
-            if Responsiveness::of(observed.view.fitness(peer), &link, observed.now) < Responsiveness::Late {
+            if Responsiveness::of(observed.view.fitness(peer), &link, observed.now) < Responsiveness::Lagging
+            {
                 times.extend((self.time)(&link, observed.now));
             }
         }

@@ -130,17 +130,17 @@ fn a_hung_disk_makes_a_node_unfit_until_it_has_worked_for_half_a_minute() {
 }
 
 #[test]
-fn a_crawling_disk_is_unfit_only_while_the_others_can_do_without_it() {
+fn a_very_slow_disk_is_unfit_only_while_the_others_can_do_without_it() {
     let mut home = Home::of(3);
     home.disk.is_stalled = true;
-    home.disk.is_crawling = true;
+    home.disk.is_stalled_but_commits = true;
     assert_eq!(home.after(30), HungDisk);
     home.states[2] = State::Dead;
     assert_eq!(home.after(1), SlowDisk);
     home.states[2] = State::Alive;
     home.verdicts.push((id(2), SlowDisk));
     assert_eq!(home.after(60), SlowDisk, "two slow disks do not take turns");
-    home.disk.is_crawling = false;
+    home.disk.is_stalled_but_commits = false;
     assert_eq!(home.after(11), HungDisk, "no wait helps once commits do not end");
 }
 
@@ -268,11 +268,43 @@ fn links_are_slow_only_if_all_are_and_the_peers_have_much_faster_ones() {
 }
 
 #[test]
-fn a_hung_disk_of_the_only_peer_is_not_taken_for_a_slow_link() {
-    let mut home = Home::of(2);
-    home.links.fill(link(250_000, 2));
-    home.verdicts.push((id(1), HungDisk));
-    assert_eq!(home.after_transfers(3), Fit);
+fn a_bad_disk_of_the_only_peer_is_not_taken_for_a_slow_link() {
+    for of_peer in [HungDisk, SlowDisk] {
+        let mut home = Home::of(2);
+        home.links.fill(link(250_000, 2));
+        home.verdicts.push((id(1), of_peer));
+        assert_eq!(home.after_transfers(3), Fit);
+    }
+}
+
+#[test]
+fn a_very_slow_disk_is_noticed_sooner() {
+    let mut home = Home::of(3);
+    home.disk = DiskObservations { usual_commit: Some(2 * TICK), is_slow: true, ..home.disk };
+    assert_eq!([home.after(5), home.after(5)], [Fit, SlowDisk]);
+}
+
+#[test]
+fn gossip_pauses_after_ten_minutes_without_a_commit_if_the_others_suffice() {
+    use State::{Alive, Dead};
+    for (situation, peers, is_stalled_but_commits, pauses) in [
+        ("one of three", &[Alive, Alive][..], false, true),
+        ("commits still end", &[Alive, Alive], true, false),
+        ("one of two", &[Alive], false, false),
+        ("another is off", &[Alive, Dead], false, false),
+        ("the last one", &[Dead, Dead], false, false),
+    ] {
+        let mut home = Home::of(peers.len() + 1);
+        home.states[1..].copy_from_slice(peers);
+        home.disk = DiskObservations { is_stalled: true, is_stalled_but_commits, ..home.disk };
+        home.after(590);
+        assert!(!home.monitor.pauses_gossip(), "{situation}");
+        home.after(20);
+        assert_eq!(home.monitor.pauses_gossip(), pauses, "{situation}");
+        home.disk = DiskObservations::default();
+        home.after(1);
+        assert!(!home.monitor.pauses_gossip(), "{situation}");
+    }
 }
 
 #[test]

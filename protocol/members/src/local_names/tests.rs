@@ -130,6 +130,28 @@ fn a_member_that_keeps_relapsing_stays_withdrawn_longer_unless_it_is_the_last() 
 }
 
 #[test]
+fn only_silent_neighbours_that_are_a_majority_and_time_out_take_the_name_away() {
+    let silent = |number| Candidate { state: State::Dead, ..candidate(number) };
+    let distant = Candidate { gateway: "192.168.2.1:3000".parse().unwrap(), ..silent(3) };
+    for (situation, others, timeouts, hide_majority) in [
+        ("a filter", &[silent(2), silent(3)][..], &[2, 3][..], true),
+        ("one is off", &[silent(2), silent(3)], &[2], false),
+        ("one is heard", &[silent(2), candidate(3)], &[2, 3], false),
+        ("one is in another home", &[silent(2), distant], &[2, 3], false),
+        ("a cluster of two", &[silent(2)], &[2], false),
+    ] {
+        let voters = others.iter().map(|other| other.id).chain([id(1)]).collect();
+        let mut neighbours = SilentNeighbours::default();
+        neighbours.handle_candidates(HOME, &voters, others);
+        timeouts.iter().for_each(|number| neighbours.handle_connection(id(*number), true));
+        neighbours.handle_candidates(HOME, &voters, others);
+        assert_eq!(neighbours.hide_majority(), hide_majority, "{situation}");
+        neighbours.handle_candidates(HOME, &voters, &[candidate(2), silent(3)]);
+        assert!(!neighbours.hide_majority(), "{situation}");
+    }
+}
+
+#[test]
 fn one_holder_remains_after_any_partitions() {
     for seed in 0..50 {
         let mut rng = fastrand::Rng::with_seed(seed);

@@ -34,7 +34,7 @@ impl Swim {
     fn payload_from(&self, first: usize) -> Vec<u8> {
         let head = ExchangeHead { cluster: self.constants.map(|c| c.cluster) };
         let mut out = minicbor::to_vec(head).expect("encoding to memory does not fail");
-        Update::of(&self.me).encode_to(&mut out);
+        Update::of(self.paused.as_ref().unwrap_or(&self.me)).encode_to(&mut out);
         let late = self.members.iter().skip(first);
         let early = self.members.iter().take(first);
         for (slot, member) in late.chain(early).filter(|(_, m)| !m.unheard) {

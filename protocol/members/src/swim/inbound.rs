@@ -58,7 +58,7 @@ enum SenderStatus {
 impl Swim {
     /// Handles a datagram. One that is unauthenticated, misaddressed or replayed only increments a counter.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
-        if self.stopped {
+        if self.stopped || self.paused.is_some() {
             return;
         }
         self.notice_backlog(now);

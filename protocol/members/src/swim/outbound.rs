@@ -139,6 +139,9 @@ impl Swim {
     }
 
     pub(super) fn enqueue(&mut self, urgent: bool, transmit: Transmit) {
+        if self.paused.is_some() {
+            return;
+        }
         let queue = if urgent { &mut self.urgent } else { &mut self.relaxed };
         if queue.len() >= MAX_QUEUE {
             queue.pop_front();

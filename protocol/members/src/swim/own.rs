@@ -54,6 +54,25 @@ impl Swim {
         self.update_statement(|own| own.fitness = fitness);
     }
 
+    /// Pauses or resumes gossip. To the others a paused node is dead, with a hung disk as the cause. Its own view stands
+    /// still, as that of a frozen process does.
+    pub fn set_paused(&mut self, is_paused: bool) {
+        if self.stopped || is_paused == self.paused.is_some() {
+            return;
+        }
+        if !is_paused {
+            self.paused = None;
+            return self.broadcast_own_statement();
+        }
+        let own = self.me.statement().clone();
+        let incarnation = (own.incarnation + 1).min(MAX_INCARNATION);
+        let pause = Statement { incarnation, state: State::Dead, fitness: Fitness::HungDisk, ..own };
+        let running = std::mem::replace(&mut self.me, Record::sign(&self.config.identity, pause));
+        self.send_farewells();
+        self.paused = Some(std::mem::replace(&mut self.me, running));
+        self.raise_above(incarnation);
+    }
+
     /// Starts a decommission: this node gives up its ring tokens and drains its data.
     pub fn leave(&mut self) {
         self.update_statement(|own| own.state = State::Leaving);
@@ -84,7 +103,15 @@ impl Swim {
         self.update_statement(|own| {
             own.state = state;
             own.stopped_at = stopped_at;
+            own.fitness = Fitness::Fit;
         });
+        self.paused = None;
+        self.send_farewells();
+        self.stopped = true;
+    }
+
+    /// Sends this node's statement to random members, in place of all that is queued.
+    fn send_farewells(&mut self) {
         self.urgent.clear();
         self.relaxed.clear();
         let chosen = self.choose(FAREWELLS);
@@ -94,7 +121,6 @@ impl Swim {
                 self.send(route, Some(id), Message::Gossip, Extras::INTRODUCTION);
             }
         }
-        self.stopped = true;
     }
 
     /// Applies `change` to this node's statement, and signs the result if it differs.

@@ -114,6 +114,27 @@ fn settle(now: Instant, nodes: &mut BTreeMap<u16, Swim>) {
 }
 
 #[test]
+fn a_paused_member_is_dead_with_its_cause_until_it_resumes() {
+    let (a, b) = pair();
+    let mut nodes = BTreeMap::from([(1, a), (2, b)]);
+    let mut now = Instant::ZERO;
+    let mut after_a_while = |is_paused| {
+        nodes.get_mut(&2).unwrap().set_paused(is_paused);
+        for _ in 0..100 {
+            now += PERIOD / 4;
+            nodes.values_mut().for_each(|node| node.handle_timeout(now));
+            settle(now, &mut nodes);
+        }
+        let [of_a, of_b] = [1, 2].map(|port| nodes[&port].view());
+        assert!(of_b.members().all(|member| member.state == State::Alive));
+        (of_a.member(&id("b")).unwrap().state, of_a.fitness(&id("b")))
+    };
+    assert_eq!(after_a_while(false), (State::Alive, Fitness::Fit));
+    assert_eq!(after_a_while(true), (State::Dead, Fitness::HungDisk));
+    assert_eq!(after_a_while(false), (State::Alive, Fitness::Fit));
+}
+
+#[test]
 fn words_of_equal_incarnation_end_alike_in_every_order() {
     let (_, b) = pair();
     let incarnation = b.me.statement().incarnation;

@@ -48,9 +48,16 @@ pub struct Statement {
 }
 
 impl Statement {
+    /// Whether the node still runs, but has paused its gossip because its disk hangs.
+    pub(crate) fn is_pause(&self) -> bool {
+        self.state == State::Dead && self.fitness == Fitness::HungDisk && self.stopped_at.is_none()
+    }
+
     /// Whether a view would show the node's details differently after this statement than after `other`.
     pub(crate) fn changes_view_of(&self, other: &Self) -> bool {
-        self.metadata != other.metadata || self.fitness != other.fitness
+        self.metadata != other.metadata
+            || self.fitness != other.fitness
+            || self.is_pause() != other.is_pause()
     }
 
     /// Whether members will still accept this statement once it has grown by everything that changes while a node

@@ -21,9 +21,9 @@ const BEGINS_WITHIN: Duration = Duration::from_secs(60);
 pub trait Surroundings {
     /// Whether this node is starting or running the job with this record.
     fn is_running(&self, job: &Name) -> bool;
-    /// Whether a member is reachable.
-    fn is_reachable(&self, node: &NodeId) -> bool;
-    /// Whether this node is the first reachable home replica of a name.
+    /// Whether a member [is working](kepler_types::view::View::is_working).
+    fn is_working(&self, node: &NodeId) -> bool;
+    /// Whether this node is the first working home replica of a name.
     fn looks_after(&self, name: &Name) -> bool;
 }
 
@@ -65,7 +65,7 @@ impl Takeover {
             }
             let is_ours = job.value.node == self.node;
             if job.value.begun {
-                if is_ours || !around.is_reachable(&job.value.node) && around.looks_after(&name) {
+                if is_ours || !around.is_working(&job.value.node) && around.looks_after(&name) {
                     found.push(TakeoverAction::Resume(Box::new(job)));
                 }
                 continue;

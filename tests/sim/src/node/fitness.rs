@@ -26,7 +26,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(9);
 const SLOW: Duration = Duration::from_millis(200);
 
 /// It also calls a disk stalled if every commit takes this long.
-const CRAWLING: Duration = Duration::from_secs(3);
+const STALLING_COMMIT: Duration = Duration::from_secs(3);
 
 pub(super) struct FitnessCheck {
     monitor: FitnessMonitor,
@@ -54,13 +54,13 @@ impl FitnessCheck {
             Some(DiskSickness::Slow(commit)) => commit,
             Some(DiskSickness::Hung) | None => room.commit,
         };
-        let is_crawling = commit >= CRAWLING;
+        let is_stalled_but_commits = commit >= STALLING_COMMIT;
         let hangs = self.held.front().is_some_and(|(decided, _)| now.since(*decided) >= STALLED_AFTER);
         DiskObservations {
             usual_commit: Some(commit),
             is_slow: commit >= SLOW,
-            is_stalled: hangs || is_crawling,
-            is_crawling,
+            is_stalled: hangs || is_stalled_but_commits,
+            is_stalled_but_commits,
             is_idle: false,
         }
     }
@@ -75,6 +75,7 @@ impl Node {
         let disk = check.disk(room, now);
         check.monitor.handle_tick(&Observations { now, view: &self.view, roster, link, disk });
         self.swim.set_fitness(check.monitor.fitness());
+        self.swim.set_paused(check.monitor.pauses_gossip());
         check.loads.insert(self.seat.id, room.load());
         let backlog =
             Backlog::new(room.queue.by_target(), &ClusterRoom::new(check.loads.clone()), roster, &self.view);

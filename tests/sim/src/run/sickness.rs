@@ -21,7 +21,7 @@ const THIRD: Place = 2;
 const ADAPTED_AFTER: Duration = Duration::from_secs(30);
 
 /// By then the others have forgotten how quickly a machine used to answer.
-const OUTPACED_AFTER: Duration = Duration::from_secs(150);
+const LAGGING_AFTER: Duration = Duration::from_secs(150);
 
 /// The first number of the names that files are renamed to.
 const RENAMED: usize = 1_000;
@@ -97,9 +97,9 @@ impl SickTrial {
     }
 
     /// Measures once the others have found the machine slower.
-    pub fn outpaced(&self) -> PaceReport {
+    pub fn beside_lagging_member(&self) -> PaceReport {
         let mut run = self.fall_sick();
-        run.work_for(OUTPACED_AFTER);
+        run.work_for(LAGGING_AFTER);
         let latencies = run.latencies();
         let summary = run.judge_summary(GATEWAY, |_| ());
         let used_on_third = run.world.nodes[THIRD].durable.load().used;

@@ -11,7 +11,7 @@ use kepler_testkit::effort::{seeds, with_seeds};
 use crate::coding::TWO;
 
 const SLOW_DISK: Sickness = Sickness::Disk(Slow(Duration::from_millis(500)));
-const CRAWLING_DISK: Sickness = Sickness::Disk(Slow(Duration::from_secs(6)));
+const STALLED_DISK: Sickness = Sickness::Disk(Slow(Duration::from_secs(6)));
 
 /// A trial in every shape. The first machine is the one that falls sick.
 fn trials(sickness: Sickness) -> impl Iterator<Item = SickTrial> {
@@ -35,7 +35,7 @@ fn words(summary: &Summary) -> String {
 fn clients_do_not_wait_for_a_sick_machine_and_every_summary_names_it() {
     for (sickness, cause) in [
         (Sickness::Disk(Hung), "n0's disk does not answer."),
-        (CRAWLING_DISK, "n0's disk does not answer."),
+        (STALLED_DISK, "n0's disk does not answer."),
         (SLOW_DISK, "n0's disk is slow."),
         (Sickness::Firewall, "n0 cannot reach the other machines."),
         (Sickness::OneWay, "n0 cannot reach the other machines."),
@@ -69,7 +69,7 @@ fn clients_do_not_wait_for_a_sick_machine_and_every_summary_names_it() {
 
 #[test]
 fn a_slow_machine_that_a_majority_needs_is_used() {
-    for trial in trials(SLOW_DISK).chain(trials(CRAWLING_DISK)) {
+    for trial in trials(SLOW_DISK).chain(trials(STALLED_DISK)) {
         let latencies = trial.without_third();
         assert!(latencies.iter().all(Option::is_some), "{trial:?}: {latencies:?}");
     }
@@ -100,7 +100,7 @@ fn a_disk_that_spins_up_fails_no_write_and_is_not_named() {
 fn the_quickest_majority_sets_the_pace_and_the_slower_machine_keeps_up() {
     let delay = Duration::from_millis(80);
     for trial in trials(Sickness::Distance(delay)).chain(trials(Sickness::Disk(Slow(delay))).take(1)) {
-        let report = trial.outpaced();
+        let report = trial.beside_lagging_member();
         assert!(report.violations.is_empty(), "{trial:?}: {:#?}", report.violations);
         // Two copies need both large machines, because the witness keeps its room for an outage.
         let is_needed = trial.disks[0] > trial.disks[2];

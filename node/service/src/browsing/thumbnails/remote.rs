@@ -10,7 +10,6 @@ use kepler_media::{NoThumbnail, RenderResult, ThumbnailSize};
 use kepler_net::swarm::{self, PeerError, Refusal};
 use kepler_replication::Handles;
 use kepler_types::chunk::ChunkId;
-use kepler_types::fitness::Grade;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::{Dot, Version};
@@ -44,10 +43,7 @@ impl RemoteRenderers {
     pub fn candidates(&self, root: ChunkId) -> Vec<NodeId> {
         let view = self.view.borrow();
         let mut nodes = view.ring().owners(root.key(), view.members().count());
-        nodes.retain(|node| {
-            let is_reachable = view.member(node).is_some_and(|member| member.state.is_reachable());
-            *node != self.me && is_reachable && view.fitness(node).grade() != Grade::Unfit
-        });
+        nodes.retain(|node| *node != self.me && view.is_working(node));
         nodes.truncate(MAX_ASKED);
         nodes
     }

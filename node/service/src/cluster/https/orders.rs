@@ -68,7 +68,8 @@ impl Orders {
 
     fn candidate(&self) -> Candidate {
         let view = self.https.handles.view.borrow();
-        let alive = view.members().filter(|member| member.state == State::Alive);
+        let alive =
+            view.members().filter(|member| member.state == State::Alive && view.is_working(&member.id));
         Candidate { node: self.https.handles.me, alive: alive.map(|member| member.id).collect() }
     }
 

@@ -422,8 +422,9 @@ impl OpenWrite {
     ) -> Result<Receipt, WriteError> {
         let backend = self.backend.clone();
         let links = backend.handles.swarm.links();
-        let is_outpaced = |node| node != backend.handles.me && links.to(node).measured().is_outpaced();
-        let owed = self.progress.take_owed_with_version(self.durability, is_outpaced);
+        let is_slower_and_lagging =
+            |node| node != backend.handles.me && links.to(node).measured().is_slower_and_lagging();
+        let owed = self.progress.take_owed_with_version(self.durability, is_slower_and_lagging);
         let secured = match stored {
             Ok(stored) => {
                 let secured = backend.unless_stalled(self.began, pin!(self.secure(&stored.content))).await;

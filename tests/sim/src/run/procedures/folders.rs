@@ -80,14 +80,14 @@ impl<P: Process> Surroundings for Around<'_, P> {
         self.0.procedures.folders.running.contains(&(self.1, job.clone()))
     }
 
-    fn is_reachable(&self, node: &NodeId) -> bool {
-        self.0.world.nodes[self.1.place].process.as_ref().is_some_and(|process| process.is_reachable(node))
+    fn is_working(&self, node: &NodeId) -> bool {
+        self.0.world.nodes[self.1.place].process.as_ref().is_some_and(|process| process.is_working(node))
     }
 
     fn looks_after(&self, name: &Name) -> bool {
         let nodes = &self.0.world.nodes;
         let homes = nodes[self.1.place].process.as_ref().and_then(|process| process.homes(name).pop());
-        homes.into_iter().flatten().find(|home| self.is_reachable(&nodes[*home].id)) == Some(self.1.place)
+        homes.into_iter().flatten().find(|home| self.is_working(&nodes[*home].id)) == Some(self.1.place)
     }
 }
 
