@@ -179,6 +179,10 @@ pub struct MarginReport {
     /// The number of the roster that its counts refer to.
     #[n(5)]
     pub roster: Option<u64>,
+    /// The unfit members that hold no counted piece of the stripes with the least margin.
+    #[n(6)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    pub discounted: Vec<NodeId>,
 }
 
 impl MarginReport {

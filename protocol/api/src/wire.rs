@@ -550,7 +550,7 @@ mod tests {
             absent: vec![b],
             replaced: vec![b],
             owed_to: vec![c],
-            roster: None,
+            ..MarginReport::default()
         };
         let health = NodeHealth {
             margin: Some(margin),

@@ -157,7 +157,7 @@ impl EventPublisher {
             }
             for (name, help, gauge) in [
                 ("under_replicated_chunks", "Chunks that an owner lacks", &c.under_replicated),
-                ("single_copy_chunks", "Chunks of which no other owner has a copy", &c.single_copy),
+                ("single_copy_chunks", "Chunks of which no other node has a copy", &c.single_copy),
                 ("missing_chunks", "Chunks lost on this node and not yet refetched", &c.missing),
                 ("surplus_chunks", "Copies that belong on other nodes", &c.surplus),
                 ("lacking_bytes", "Bytes of the copies that owners lack", &c.lacking_bytes),

@@ -36,6 +36,8 @@ pub(crate) enum Call {
     /// A liveness check of a returning member.
     Presence(NodeId),
     Survey(SheetQuestion),
+    /// Whether a node that is no owner still has chunks that no other owner has.
+    FormerOwner(SheetQuestion),
     Check(Vec<ChunkId>, NodeId),
     References(Batch, Vec<ChunkId>),
     Vouch(Batch, Vec<ChunkId>, NodeId),

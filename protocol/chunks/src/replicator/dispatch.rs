@@ -46,6 +46,7 @@ impl Replicator {
             Call::Survey(asked) => {
                 self.handle_survey(now, &asked, holds_in_reply(answer, asked.places.len()))
             }
+            Call::FormerOwner(asked) => self.handle_former_owner(now, &asked, answer),
             Call::Check(chunks, to) => {
                 let holds = holds_in_reply(answer, chunks.len());
                 if let Some(step) = self.repair_queue.checked(now, chunks, to, holds) {

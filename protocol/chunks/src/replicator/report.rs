@@ -57,6 +57,7 @@ impl Replicator {
             is_out_of_room: self.budget.is_spent(),
             absent,
             replaced,
+            discounted: self.rings.unfit().collect(),
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
             searching: (self.ready && self.search.may_hide_loss()) || self.doubts.may_hide_loss(),
             copies_per_second,

@@ -2,6 +2,8 @@
 //!
 //! Chunks are batched in *sheets*, and each owner gets one request per sheet. A chunk is evaluated once all its owners have
 //! answered. Only then is it known whether it has a single replica, and which holder sends first.
+//!
+//! Former owners keep their copies until the new owners have them. So they are asked about each chunk that no other owner has.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -9,12 +11,13 @@ use std::time::Duration;
 
 use kepler_types::chunk::{ChunkId, SMALL_BYTES};
 use kepler_types::node_id::NodeId;
+use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
 use crate::replicator::Replicator;
-use crate::replicator::calls::{Call, SheetId, SheetQuestion};
+use crate::replicator::calls::{Call, DEADLINE, SheetId, SheetQuestion};
 use crate::replicator::interface::holding::Holding;
-use crate::replicator::interface::message::{Holds, Item};
+use crate::replicator::interface::message::{Answer, Holds, Item, Question};
 
 /// The number of outstanding sheets at which a pass pauses.
 const MAX_SHEETS: usize = 8;
@@ -31,7 +34,7 @@ pub(crate) struct MissingCopies {
     pub(crate) stand_ins: Vec<NodeId>,
     pub(crate) lack: Lack,
     pub(crate) turn: Turn,
-    /// Whether no other owner has a copy.
+    /// Whether no other node is known to have a copy.
     pub(crate) single: bool,
 }
 
@@ -93,6 +96,8 @@ pub(crate) struct OwnerAnswers {
     differs: Vec<NodeId>,
     /// The owners that have it with the same references.
     has: Vec<NodeId>,
+    /// Whether a node that is no owner has it.
+    is_on_former_owner: bool,
 }
 
 /// A batch of chunks in scan order, with the request for each of their owners.
@@ -116,6 +121,7 @@ impl Sheet {
                 lacks: vec![],
                 differs: vec![],
                 has: vec![],
+                is_on_former_owner: false,
             });
         }
         self.questions.entry(owner).or_default().push((self.chunks.len() - 1, Item { chunk, references }));
@@ -190,11 +196,65 @@ impl Replicator {
             }
         }
         sheet.get_mut().outstanding -= 1;
-        if sheet.get().outstanding > 0 {
-            return;
+        if sheet.get().outstanding == 0 {
+            let sheet = sheet.remove();
+            self.ask_former_owners(now, asked.sheet, sheet);
         }
-        let mut found = sheet.remove().chunks;
-        if !self.refill_repair_queue(now, asked.sheet, &mut found) {
+    }
+
+    fn ask_former_owners(&mut self, now: Instant, id: SheetId, mut sheet: Sheet) {
+        let mut questions = BTreeMap::<NodeId, Vec<usize>>::new();
+        for (place, found) in sheet.chunks.iter().enumerate().filter(|(_, found)| !found.lacks.is_empty()) {
+            let owners = self.rings.reachable_owners(&found.chunk);
+            if owners.iter().all(|owner| found.lacks.contains(owner)) {
+                let holders = self.rings.possible_holders(&found.chunk, Redundancy::Copies);
+                // Repair of these chunks is urgent, and must not wait for a timeout.
+                for node in
+                    holders.into_iter().filter(|node| !owners.contains(node) && self.rings.is_well(node))
+                {
+                    questions.entry(node).or_default().push(place);
+                }
+            }
+        }
+        if questions.is_empty() {
+            return self.finish_survey(now, id, sheet.chunks);
+        }
+        sheet.outstanding = questions.len();
+        for (owner, places) in questions {
+            let question = Question::Pieces(places.iter().map(|place| sheet.chunks[*place].chunk).collect());
+            self.ask(
+                owner,
+                question,
+                DEADLINE,
+                Call::FormerOwner(SheetQuestion { sheet: id, owner, places }),
+            );
+        }
+        self.survey.sheets.insert(id, sheet);
+    }
+
+    /// Handles a former owner's reply. One that fails counts as having no copy.
+    pub(crate) fn handle_former_owner(
+        &mut self,
+        now: Instant,
+        asked: &SheetQuestion,
+        answer: Option<Answer>,
+    ) {
+        let Entry::Occupied(mut sheet) = self.survey.sheets.entry(asked.sheet) else { return };
+        if let Some(Answer::Pieces(report)) = answer {
+            for (place, pieces) in asked.places.iter().zip(report.pieces) {
+                let has_copy = pieces.iter().any(|piece| piece.shard.is_none() && piece.kept);
+                sheet.get_mut().chunks[*place].is_on_former_owner |= has_copy;
+            }
+        }
+        sheet.get_mut().outstanding -= 1;
+        if sheet.get().outstanding == 0 {
+            let found = sheet.remove().chunks;
+            self.finish_survey(now, asked.sheet, found);
+        }
+    }
+
+    fn finish_survey(&mut self, now: Instant, sheet: SheetId, mut found: Vec<OwnerAnswers>) {
+        if !self.refill_repair_queue(now, sheet, &mut found) {
             for found in &found {
                 for owner in found.lacks.iter().chain(&found.differs) {
                     if self.rings.is_mine(&found.chunk) {
@@ -240,7 +300,7 @@ impl Replicator {
         let me = self.config.node;
         // Whether another owner is expected to hold the chunk, and so could send it.
         let has = |owner: &&NodeId| **owner != me && !lacks.contains(owner) && self.rings.is_reachable(owner);
-        copies.single = !owners.iter().any(|owner| has(&owner));
+        copies.single = !found.is_on_former_owner && !owners.iter().any(|owner| has(&owner));
         let place = owners.iter().position(|owner| *owner == me);
         let before = &owners[..place.unwrap_or(owners.len())];
         // A node that is being filled counted its disk before this chunk arrived, and does not know that others lack it.

@@ -28,7 +28,7 @@ pub struct Health {
     pub roster: Option<u64>,
     /// Chunks that an owner lacks, and for which this node is the first sender.
     pub under_replicated: u64,
-    /// Of these, chunks of which no other owner has a copy.
+    /// Of these, chunks of which no other node has a copy.
     pub single_copy: u64,
     /// The total bytes of their missing replicas.
     pub lacking_bytes: u64,
@@ -50,6 +50,8 @@ pub struct Health {
     /// The fewest lost nodes that any coded chunk survives, among those that this node surveys; below zero one is unreadable.
     /// `None` if it had no reason to survey any. It counts only while [`Health::comparing`] is `None` on all nodes.
     pub margin: Option<i8>,
+    /// See [`MarginReport::discounted`].
+    pub discounted: Vec<NodeId>,
     /// The redundancy that these counts refer to.
     pub redundancy: Redundancy,
     /// The members that are off the ring without leaving.
@@ -103,6 +105,7 @@ impl Health {
                 replaced: self.replaced.iter().take(MAX_LISTED).copied().collect(),
                 owed_to: Vec::new(),
                 roster: self.roster,
+                discounted: self.discounted.iter().take(MAX_LISTED).copied().collect(),
             }),
             unconverted: (self.unconverted > 0).then_some(self.unconverted),
             unconverted_bytes: (self.unconverted > 0).then_some(self.unconverted_bytes),

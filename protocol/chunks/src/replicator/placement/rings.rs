@@ -454,6 +454,19 @@ impl Rings {
         *node != self.me && self.member(node).is_some_and(|m| m.state.is_reachable())
     }
 
+    /// Whether `node` is another member that gossips, and says that it is fit.
+    pub fn is_well(&self, node: &NodeId) -> bool {
+        let is_fit = self.view.as_ref().is_some_and(|view| view.fitness(node).is_fit());
+        is_fit && *node != self.me && self.member(node).is_some_and(|member| member.state.is_running())
+    }
+
+    /// The members that say that they are unfit.
+    pub fn unfit(&self) -> impl Iterator<Item = NodeId> {
+        self.view
+            .iter()
+            .flat_map(|view| view.members().map(|m| m.id).filter(|id| view.fitness(id).is_unfit()))
+    }
+
     /// Whether every roster member is alive, suspect or leaving.
     pub const fn is_whole(&self) -> bool {
         self.whole_since.is_some()

@@ -8,7 +8,7 @@
 //! A stripe with a stand-in is surveyed in every round: by the stand-in, whose shard is out of place, and by the owners, whose
 //! summaries differ from the full owner's. So references reach the stand-in, and the owner gets its shard once it has room.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
@@ -118,6 +118,8 @@ struct Survey {
 #[derive(Clone, Debug, Default)]
 struct Tally {
     margin: Option<i8>,
+    /// The holders of the stripes that have no more than that margin, or than zero.
+    critical: BTreeSet<NodeId>,
     /// Chunks with too little margin that this node is the first to repair.
     degraded: u64,
     /// Those of them that survive no further loss.
@@ -129,6 +131,19 @@ struct Tally {
     /// Pieces here in another form than the cluster's.
     unconverted: u64,
     unconverted_bytes: u64,
+}
+
+impl Tally {
+    fn note_margin(&mut self, margin: i8, holders: impl Iterator<Item = NodeId>) {
+        let least = self.margin.unwrap_or(i8::MAX);
+        if margin.max(0) < least {
+            self.critical.clear();
+        }
+        if margin <= least.max(0) {
+            self.critical.extend(holders);
+        }
+        self.margin = Some(least.min(margin));
+    }
 }
 
 #[derive(Debug)]
@@ -194,6 +209,10 @@ impl Stripes {
         // A round that is under way may lower the margin at once, but only its end confirms a loss.
         let so_far = self.round.as_ref().and_then(|round| round.tally.margin).map(|margin| margin.max(0));
         health.margin = tally.margin.into_iter().chain(so_far).min();
+        let tallies = [Some(tally), self.round.as_ref().map(|round| &round.tally)].into_iter().flatten();
+        for tally in tallies.filter(|tally| tally.margin <= health.margin.max(Some(0))) {
+            health.discounted.retain(|node| !tally.critical.contains(node));
+        }
         health.under_replicated += tally.degraded;
         health.single_copy += tally.at_risk;
         health.lacking_bytes += tally.lacking_bytes;
@@ -216,7 +235,9 @@ impl Replicator {
         round.surveys_all = round.is_placement_new;
         if let Some(present) = fewest.filter(|present| *present < scheme.width()) {
             match present.checked_sub(scheme.data()) {
-                Some(margin) => round.tally.margin = Some(margin as i8),
+                Some(margin) => {
+                    round.tally.note_margin(margin as i8, self.rings.peers().chain([self.config.node]));
+                }
                 None if self.rings.age(now) < STARTING => self.rounds.invalidate(now),
                 // Health names the unreadable chunks.
                 None => round.surveys_all = true,
@@ -457,7 +478,7 @@ impl Replicator {
         if !subject.live && margin < 0 {
             return self.doubts.suspect(now, self.config.inventory_interval);
         }
-        tally.margin = Some(tally.margin.map_or(margin, |least| least.min(margin)));
+        tally.note_margin(margin, stripe.pieces().map(|(node, _)| node));
         if margin < 0 && tally.unreadable.len() < self.config.limits.listed_unreadable {
             tally.unreadable.insert(chunk, subject.form);
         } else if margin < 0 {
