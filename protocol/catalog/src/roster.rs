@@ -36,13 +36,13 @@ pub(crate) mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_types::identity::{ClusterId, DatabaseId};
-use kepler_types::level::Level;
+use kepler_types::level::{Level, OLDEST_PEER};
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::UnixMillis;
-use kepler_types::view::{State, View};
+use kepler_types::view::{Member, State, View};
 use minicbor::{Decode, Encode};
 
 pub use self::arrangement::Arrangement;
@@ -341,10 +341,18 @@ impl Roster {
         before.rebuild_fitted(self.constants.reference_capacity, &self.arrangement.tokens, nodes)
     }
 
+    /// The state to show to people. Gossip keeps a forgotten machine as dead, but nobody waits for it.
+    pub fn shown_state(&self, view: &View, member: &Member) -> State {
+        match view.state_in_gossip(member) {
+            State::Dead if !self.members.contains_key(&member.id) => State::Left,
+            state => state,
+        }
+    }
+
     /// The format level that every member understands: the least that they announce.
     ///
     /// An absent member counts with what it announced last, for it comes back with that program or a newer one. A member
-    /// of which `view` knows nothing under its key may have any program, also the oldest.
+    /// of which `view` knows nothing under its key may have any program that can run beside this one.
     pub fn level(&self, view: &View) -> Level {
         self.oldest(view).map_or(0, |(level, _)| level)
     }
@@ -353,8 +361,8 @@ impl Roster {
     pub fn oldest(&self, view: &View) -> Option<(Level, NodeId)> {
         let announced = |(id, entry): (&NodeId, &Entry)| {
             let metadata = view.member(id).map(|member| &member.metadata);
-            let level = metadata.filter(|metadata| metadata.key == entry.key).map_or(0, |found| found.level);
-            (level, *id)
+            let own = metadata.filter(|metadata| metadata.key == entry.key);
+            (own.map_or(OLDEST_PEER, |found| found.level), *id)
         };
         self.members.iter().map(announced).min()
     }

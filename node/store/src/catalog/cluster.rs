@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use kepler_base::clock::wall_millis;
-use kepler_catalog::roster::council::stored_cluster;
+use kepler_catalog::roster::Roster;
+use kepler_catalog::roster::council::{stored_cluster, stored_joint_roster};
 use kepler_chunks::replicator::SearchRecord;
 use kepler_chunks::replicator::rules::{DatabaseBindings, DroppedDatabases};
 use kepler_members::swim::{Record, Statement};
@@ -93,6 +94,17 @@ impl ClusterState {
                 let mut memory = CatalogMemory::default();
                 let storage = SqlStorage::new(db, &mut memory);
                 stored_cluster(&storage).map_err(|error| storage.cause(error))
+            })
+            .await
+    }
+
+    /// See [`stored_joint_roster`].
+    pub async fn joint_roster(&self) -> Result<Option<Roster>, DatabaseError> {
+        self.db
+            .query(|db| {
+                let mut memory = CatalogMemory::default();
+                let storage = SqlStorage::new(db, &mut memory);
+                stored_joint_roster(&storage).map_err(|error| storage.cause(error))
             })
             .await
     }

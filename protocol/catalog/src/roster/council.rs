@@ -129,6 +129,13 @@ pub fn stored_roster_number(storage: &dyn Storage) -> Result<u64> {
     Ok(load::<DecidedRoster>(storage, DECIDED)?.map_or(0, |decided| decided.roster.number))
 }
 
+/// The roster before the one in `storage`, while the floor is unknown. Until then a write needs a majority of both.
+pub fn stored_joint_roster(storage: &dyn Storage) -> Result<Option<Roster>> {
+    let Some(decided) = load::<DecidedRoster>(storage, DECIDED)? else { return Ok(None) };
+    let has_floor = load::<KnownFloor>(storage, FLOOR)?.is_some_and(|it| it.number == decided.roster.number);
+    Ok(Some(decided.previous()).filter(|previous| !has_floor && !previous.members.is_empty()))
+}
+
 /// The [database id](Council::database) in `storage`.
 pub fn stored_database(storage: &dyn Storage) -> Result<Option<DatabaseId>> {
     load(storage, DATABASE)

@@ -17,6 +17,7 @@ use std::time::Duration;
 use kepler_testkit::chance::PERCENT;
 use kepler_testkit::effort::{find_seed, seeds, with_seeds};
 use kepler_types::identity::{ClusterId, DatabaseId};
+use kepler_types::level::OLDEST_PEER;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::view::{Member, State, View};
 use world::{World, id};
@@ -392,8 +393,9 @@ fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
     assert_eq!(of(&[first.clone(), member(1, 1, alive, 5)]), 5);
     assert_eq!(of(&[first.clone(), member(1, 1, dead, 5)]), 5, "it comes back with what it had");
     assert_eq!(of(&[first.clone(), member(1, 1, alive, 9), member(2, 2, alive, 1)]), 7, "no member");
-    assert_eq!(of(std::slice::from_ref(&first)), 0, "nothing is known of a member");
-    assert_eq!(of(&[first, member(1, 2, alive, 9)]), 0, "another has its id");
+    let later = member(0, 0, alive, OLDEST_PEER + 1);
+    assert_eq!(of(std::slice::from_ref(&later)), OLDEST_PEER, "nothing is known of a member");
+    assert_eq!(of(&[later, member(1, 2, alive, OLDEST_PEER + 1)]), OLDEST_PEER, "another has its id");
 }
 
 #[test]
@@ -655,4 +657,25 @@ fn planted_mistakes_are_found() {
         let _planted = Bugs::from([bug]).plant();
         find_seed(bug, 0, 5, |seed| run(seed).violations.first().cloned());
     }
+}
+
+#[test]
+fn a_dead_machine_is_shown_as_left_once_it_is_off_the_roster() {
+    let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: 1 };
+    let constants = Constants {
+        cluster: ClusterId([0; 16]),
+        reference_capacity: 1,
+        replication_factor: 3,
+        history: None,
+    };
+    let roster = Roster::new(2, constants, BTreeMap::from([(id(0), entry)]));
+    let members = [(0, State::Dead), (1, State::Dead), (2, State::Joining)].map(|(index, state)| Member {
+        id: id(index),
+        state,
+        incarnation: 1,
+        metadata: kepler_testkit::samples::metadata([0; 32], OLDEST_PEER),
+    });
+    let view = View::without_ring(members.clone());
+    let shown = members.map(|member| roster.shown_state(&view, &member));
+    assert_eq!(shown, [State::Dead, State::Left, State::Joining]);
 }
