@@ -30,10 +30,17 @@ export function buildGuide(): { guide: Guide; pictures: Set<string> } {
 	});
 	const [, contents] = /^## Guide\n(.*?)^## /ms.exec(read('README.md')) ?? [];
 	if (!contents) throw new Error('docs/README.md has no section "Guide"');
-	const guide = { contents: parse('README.md', contents), pages };
-	const broken = brokenLinks(guide, [guide.contents, ...pages.map(({ nodes }) => nodes)].flat().flatMap(linksIn));
+	const guide = { contents: parse('README.md', contents), pages, problems: problemSections() };
+	const links = [guide.contents, ...pages.map(({ nodes }) => nodes)].flat().flatMap(linksIn);
+	const broken = brokenLinks(guide, [...links, ...guide.problems.map(([, href]) => href)]);
 	if (broken.length > 0) throw new Error(`the guide has no such section: ${broken.join(', ')}`);
 	return { guide, pictures };
+}
+
+/** The manual links each kind of problem to its section. A test of `kepler-health` keeps that complete. */
+function problemSections(): Guide['problems'] {
+	const links = read('reference/ALERTS.md').matchAll(/\[`([a-z-]+)`\]\(\.\.\/guide\/([\w-]+)\.md#([\w-]+)\)/g);
+	return [...links].map(([, kind = '', page = '', section]) => [kind, guideHref(page, section)]);
 }
 
 /** The addresses that lead to no page or section of the guide. */

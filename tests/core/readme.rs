@@ -267,12 +267,3 @@ fn every_page_is_two_clicks_from_the_readme() -> Result<()> {
     }
     Ok(())
 }
-
-#[test]
-fn the_manual_lists_every_kind_of_problem() -> Result<()> {
-    let page = read("docs/reference/ALERTS.md")?;
-    for kind in api::ProblemKind::ALL {
-        ensure!(page.contains(&format!("`{kind}`")), "docs/reference/ALERTS.md lacks the kind {kind}");
-    }
-    Ok(())
-}

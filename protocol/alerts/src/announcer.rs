@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_api::{DAY, Health, HealthProblem, HealthStatus, MassDeletion, ProblemId, Summary};
+use kepler_health::proves_end;
 use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::deletions::{self, PendingDeletions};
 use crate::episode::Episode;
-use crate::evidence;
 use crate::joins::{JoinReport, PendingJoins};
 use crate::ledger::{CurrentNotices, Ledger};
 use crate::majority::Contact;
@@ -124,7 +124,7 @@ impl Announcer {
                 None if episode.is_doubtful && announced.is_none() && contact == Contact::Steady => {
                     return false;
                 }
-                None if evidence::would_show(health, id) => episode.missed(now, elapsed),
+                None if proves_end(health, id, &standing.announcers()) => episode.missed(now, elapsed),
                 // Nothing is known, so the time until its end is announced starts over.
                 None => episode.gone_since = Some(now),
             }
@@ -356,7 +356,7 @@ impl Case<'_> {
     /// A problem belongs to the node that announced it, while that can deliver. Otherwise two nodes that see it differently
     /// would announce its start and its end in turns.
     fn is_responsible(&self) -> bool {
-        let announcers: Vec<NodeId> = self.standing.open().map(|notice| notice.by).collect();
+        let announcers = self.standing.announcers();
         announcers.contains(&self.announcer.me)
             || !announcers.iter().any(|node| self.round.others.contains(node))
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api::{HealthStatus, ProblemId};
+use kepler_types::node_id::NodeId;
 
 use crate::message::monitor_status;
 use crate::records::{Notice, Severity};
@@ -87,6 +88,11 @@ fn superseded_by<'a>(notices: impl Iterator<Item = &'a Notice>) -> BTreeSet<u64>
 }
 
 impl<'a> CurrentNotices<'a> {
+    /// The nodes that have announced the problem as open.
+    pub fn announcers(&self) -> Vec<NodeId> {
+        self.open().map(|notice| notice.by).collect()
+    }
+
     /// The notices by which the problem is open.
     pub fn open(&self) -> impl Iterator<Item = &'a Notice> {
         self.0.iter().copied().filter(|notice| notice.is_open())

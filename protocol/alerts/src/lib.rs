@@ -3,13 +3,13 @@
 //! Each problem of health is announced once it has lasted, again if it gets worse, and when it has ended. Up to
 //! [`WATCHERS`] members check health, which needs no majority. The first sends a message and records it. The others wait
 //! longer, and send it only if they find no such record. When in doubt they repeat a message, and never drop it.
+//! [`kepler_health::proves_end`] decides whether a problem has ended.
 //!
 //! | module | owns |
 //! | --- | --- |
 //! | `watcher` | one node's work for one alert: its turn, heartbeats, and the machine's interface |
 //! | `announcer` | which starts, ends and reminders are due |
 //! | `episode` | how long one problem has lasted, or has been gone |
-//! | `evidence` | whether the absence of a problem proves its end |
 //! | `joins` | which machines have joined since the last message |
 //! | `deletions` | which mass deletions wait to be announced, and their words |
 //! | `majority` | whether this node may be the one that is cut off |
@@ -23,7 +23,6 @@ mod announcer;
 mod deletions;
 mod delivery;
 mod episode;
-mod evidence;
 mod joins;
 mod ledger;
 mod majority;

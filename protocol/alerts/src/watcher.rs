@@ -5,6 +5,7 @@ use std::time::Duration;
 use kepler_api::{
     AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, MassDeletion, ProblemKind, Summary,
 };
+use kepler_health::needs_attention;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -160,7 +161,7 @@ impl Watcher {
         };
         let reworded = wording::problems(check.health, check.summary);
         let problems: Vec<&HealthProblem> =
-            reworded.iter().filter(|problem| problem.needs_attention() && !is_own_failure(problem)).collect();
+            reworded.iter().filter(|problem| needs_attention(problem) && !is_own_failure(problem)).collect();
         self.announcer.observe(check.now, check.health, &problems);
 
         let mut others = self.able_watchers(check);

@@ -89,7 +89,8 @@ impl HealthProblem {
         self.severity > HealthStatus::Ok
     }
 
-    /// Whether the owner is told of it: it is a fault, damage that repair has made up for, or a stuck sync.
+    /// Whether it is a fault, or one of the notes that release 0.6.0 announces.
+    #[deprecated(note = "it knows no later notes: use `is_fault` and `Summary::other_problems`")]
     pub fn needs_attention(&self) -> bool {
         self.is_fault()
             || [ProblemKind::CORRUPTION, ProblemKind::REPAIRED_FROM_BACKUP, ProblemKind::SYNC_STUCK]

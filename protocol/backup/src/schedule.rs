@@ -15,6 +15,7 @@ use kepler_types::record::{Cbor, Record, marker_encoding};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
+pub use self::report::{Fault, FaultKind};
 use crate::age;
 use crate::check::Damage;
 use crate::format::Id;

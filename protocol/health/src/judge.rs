@@ -27,6 +27,7 @@ pub(crate) mod lost_majority;
 pub(crate) mod margin;
 mod network;
 mod onsets;
+pub mod records;
 mod recovery;
 mod report;
 mod self_doubt;
@@ -35,8 +36,8 @@ pub(crate) mod work;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytesize::ByteSize;
-use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
-use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, RepairProgress};
+use kepler_api::HealthStatus::Unavailable;
+use kepler_api::{Health, HealthProblem, NodeHealth, RepairProgress};
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -54,6 +55,7 @@ use self::lost_majority::LostMajority;
 pub use self::onsets::Onsets;
 pub use self::report::{NodeCondition, NodeConditions, NodeReport};
 pub use self::self_doubt::SelfDoubt;
+use crate::problem::Problem;
 use kepler_chunks::room::ClusterRoom;
 
 /// The maximum number of members that a message lists.
@@ -67,6 +69,8 @@ pub(crate) const ALL_NAMES: f64 = 0.9995;
 pub struct Facts<'a> {
     /// The agreed list of members; `None` before admission.
     pub roster: Option<&'a Roster>,
+    /// The previous roster, while a write needs its majority too.
+    pub joint_roster: Option<&'a Roster>,
     /// The member states in this node's view.
     pub states: &'a BTreeMap<NodeId, State>,
     /// Members whose id gossip shows with another identity: the successor of a lost disk, which is not admitted yet.
@@ -231,7 +235,7 @@ pub fn why_no_room_to_leave(
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].
 pub fn unreadable_catalog(node: NodeId, error: &str) -> HealthProblem {
     let text = format!("{node} cannot read its catalog ({error}), so this report may be incomplete");
-    HealthProblem::new(ProblemKind::CATALOG_UNREADABLE, Degraded, text).on(node).remedy("check its disk")
+    Problem::CatalogUnreadable(node).report(text).remedy("check its disk")
 }
 
 fn undecodable(record: &Undecodable) -> HealthProblem {
@@ -239,8 +243,8 @@ fn undecodable(record: &Undecodable) -> HealthProblem {
         true => "start the nodes that are down; only if it is lost for good,",
         false => "upgrade this node if a later release wrote it, or",
     };
-    HealthProblem::new(ProblemKind::RECORD_UNDECODABLE, Degraded, record.to_string())
-        .about(record.version.to_string())
+    Problem::RecordUndecodable(record.version.to_string())
+        .report(record.to_string())
         .remedy(format!("{first} delete it with `kepler cluster discard {}`", record.version))
 }
 
@@ -265,11 +269,6 @@ fn count_lost(nodes: &[NodeHealth], owners: usize) -> (u64, u64) {
 
 /// The problems that were found so far, the most important of each severity first.
 type Findings = Vec<HealthProblem>;
-
-/// An informational finding, which does not degrade the status.
-fn note(kind: ProblemKind, text: String) -> HealthProblem {
-    HealthProblem::new(kind, HealthStatus::Ok, text)
-}
 
 /// Whether chunks are lost, or may turn out to be, although no more members are down than the redundancy allows.
 fn may_have_damage(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth]) -> bool {
@@ -318,26 +317,25 @@ fn report_chunks(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findi
             )
         };
         let text = format!("{chunks_have}{shards} {what}");
-        findings.push(HealthProblem::new(ProblemKind::CHUNKS_MISSING, Unavailable, text).remedy(remedy));
+        findings.push(Problem::ChunksMissing.report(text).remedy(remedy));
     }
     for (node, pieces) in nodes.iter().filter_map(|n| Some((n.node, n.unreadable?))) {
         let text = format!("{node} cannot read {}", count(pieces, "copy or shard|copies or shards"));
         let remedy = "check its disks, their cables and the permissions of the files. The data is kept until it is \
                       replaced, and `kepler repair --all` tries it again";
-        findings
-            .push(HealthProblem::new(ProblemKind::CHUNKS_UNREADABLE, Degraded, text).on(node).remedy(remedy));
+        findings.push(Problem::ChunksUnreadable(node).report(text).remedy(remedy));
     }
     if health.single_copy > 0 {
         let chunks_have = count(health.single_copy, "chunk has|chunks have");
         let what = if is_coded { "no copy or shard to spare" } else { "only one reachable copy" };
-        findings.push(HealthProblem::new(ProblemKind::SINGLE_COPY, AtRisk, format!("{chunks_have} {what}")));
+        findings.push(Problem::SingleCopy.report(format!("{chunks_have} {what}")));
     }
     let others = health.under_replicated.saturating_sub(health.single_copy);
     if others > 0 {
         let chunks_are = count(others, "chunk is|chunks are");
         let piece = if is_coded { "a copy or shard" } else { "a copy" };
         let text = format!("{chunks_are} not on every node that should have {piece}");
-        findings.push(HealthProblem::new(ProblemKind::UNDER_REPLICATED, Degraded, text));
+        findings.push(Problem::UnderReplicated.report(text));
     }
 }
 
@@ -345,11 +343,11 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
     let Some(roster) = facts.roster else {
         let why = facts.standing.err().unwrap_or("it has no roster");
         let text = format!("this node is not admitted to a cluster: {why}");
-        return findings.push(HealthProblem::new(ProblemKind::NOT_READY, Unavailable, text));
+        return findings.push(Problem::NotReady.report_as(Unavailable, text));
     };
     if let Err(why) = facts.standing {
         let text = format!("this node is not ready: {why}");
-        findings.push(HealthProblem::new(ProblemKind::NOT_READY, Degraded, text));
+        findings.push(Problem::NotReady.report(text));
     }
     let silent = silent_members(facts, nodes, roster);
     let is = verb(silent.len() as u64, "is", "are");
@@ -365,12 +363,13 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
             verb(silent.len() as u64, "has", "have"),
             listed(&silent),
         );
-        findings.push(no_majority(text).remedy(way_to_majority(facts, members, &silent)));
+        findings
+            .push(Problem::NoRosterMajority.report(text).remedy(way_to_majority(facts, members, &silent)));
     }
     let mut voteless = silent.clone();
     let joins = |id: &&NodeId| facts.states.get(id) == Some(&State::Joining);
     voteless.extend(roster.members.keys().filter(joins));
-    let lost = names_without_majority(roster, &voteless);
+    let lost = unwritable_names(roster, facts.joint_roster, &voteless);
     if lost > 0.0 {
         let text = format!(
             "for {} no majority of the home replicas can vote ({} {} unreachable, replaced or not \
@@ -380,12 +379,11 @@ fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Finding
             listed(&voteless),
             verb(voteless.len() as u64, "is", "are"),
         );
-        findings.push(no_majority(text).about("names"));
+        findings.push(Problem::NamesWithoutMajority.report(text));
         if facts.keeps_history {
             let stalled = "history may not expire and purges may fail until those members are back or \
                            forgotten, so deleted files keep their space";
-            findings
-                .push(HealthProblem::new(ProblemKind::CLEANUP_WAITING, Degraded, stalled).about("history"));
+            findings.push(Problem::SuspendedExpiry.report(stalled));
         }
     }
     copies::report(facts, roster, &silent, findings);
@@ -418,10 +416,6 @@ fn way_to_majority(facts: &Facts<'_>, members: usize, silent: &BTreeSet<NodeId>)
     )
 }
 
-fn no_majority(text: String) -> HealthProblem {
-    HealthProblem::new(ProblemKind::NO_MAJORITY, Unavailable, text).about("roster")
-}
-
 fn report_presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let on_roster = |node: &NodeId| facts.roster.is_some_and(|roster| roster.members.contains_key(node));
     for node in nodes {
@@ -431,12 +425,12 @@ fn report_presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findi
             (Some(State::Leaving), true) => {
                 let chunks = count(node.surplus, "chunk");
                 let text = format!("{id} is leaving: {chunks} to hand off");
-                findings.push(note(ProblemKind::MEMBER_CHANGING, text).on(id));
+                findings.push(Problem::MemberChanging(id).report(text));
                 continue;
             }
             (Some(State::Joining), true) if !on_roster(&id) => {
                 let text = format!("{id} is joining{}", recovery::cause(node));
-                findings.push(note(ProblemKind::MEMBER_CHANGING, text).on(id));
+                findings.push(Problem::MemberChanging(id).report(text));
                 continue;
             }
             (Some(State::Joining), true) => &format!("is not ready yet{}", recovery::cause(node)),
@@ -452,8 +446,7 @@ fn report_presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findi
             (None, false) => "is on the roster, but its address is unknown",
             (Some(_), false) => "did not answer the health query: its counts are missing",
         };
-        findings
-            .push(HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, format!("{id} {reason}")).on(id));
+        findings.push(Problem::MemberAway(id).report(format!("{id} {reason}")));
     }
 }
 
@@ -471,6 +464,16 @@ pub fn reaches_majority(me: NodeId, roster: &Roster, view: &View) -> bool {
     let answering =
         members.filter(|member| member.id == me || matches!(member.state, State::Alive | State::Leaving));
     answering.count() > roster.members.len() / 2
+}
+
+/// The share of all names that cannot be written without the `voteless`, at least. A removed member has no vote in the
+/// [`Facts::joint_roster`].
+pub(crate) fn unwritable_names(roster: &Roster, joint: Option<&Roster>, voteless: &BTreeSet<NodeId>) -> f64 {
+    let in_joint = joint.map_or(0.0, |joint| {
+        let removed = joint.members.keys().filter(|id| !roster.members.contains_key(id));
+        names_without_majority(joint, &removed.chain(voteless).copied().collect())
+    });
+    names_without_majority(roster, voteless).max(in_joint)
 }
 
 /// The share of all names, 0 to 1, whose home replicas have no majority beside the `voteless`.

@@ -23,8 +23,7 @@ mod saving;
 use std::collections::BTreeMap;
 
 use kepler_api::{
-    Advice, FilesState, Health, HealthProblem, ProblemKind, SavingState, Space, Summary, SummaryReport,
-    SummaryTone,
+    Advice, FilesState, Health, HealthProblem, SavingState, Space, Summary, SummaryReport, SummaryTone,
 };
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
@@ -34,6 +33,7 @@ use kepler_types::view::View;
 pub use self::after_reset::ResetLeftovers;
 use self::machines::Machines;
 use crate::judge::roughly;
+use crate::problem::{Coverage, Problem, needs_attention};
 
 /// A comparison that takes longer than this is listed as a problem.
 const USUAL_COMPARISON_SECS: u64 = 600;
@@ -47,6 +47,8 @@ pub struct SummaryFacts<'a> {
     pub now: UnixMillis,
     /// The agreed list of members; `None` before admission.
     pub roster: Option<&'a Roster>,
+    /// The previous roster, while a write needs its majority too.
+    pub joint_roster: Option<&'a Roster>,
     /// The members as gossip shows them.
     pub view: &'a View,
     /// Whether this node serves requests.
@@ -65,6 +67,8 @@ pub struct SummaryFacts<'a> {
     pub last_backup: Option<UnixMillis>,
     /// The backups whose last run failed. Health reports one only when it is late.
     pub failed_backups: &'a [String],
+    /// The alerts whose last test failed.
+    pub failed_alert_tests: &'a [String],
     /// `None` if the keys were never reset.
     pub after_reset: Option<&'a ResetLeftovers>,
 }
@@ -92,7 +96,7 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
     };
     summary.tone = summary.files.tone.max(summary.saving.tone).max(summary.room.tone);
     for (index, problem) in health.problems.iter().enumerate() {
-        if problem.needs_attention() && !is_covered(problem, &machines, &health) {
+        if needs_attention(problem) && !is_covered(problem, &machines, &health) {
             summary.other_problems.push(index);
             summary.tone = summary.tone.max(SummaryTone::Warn);
         }
@@ -105,21 +109,14 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
 
 /// Whether the answers already say what a problem means for the owner.
 fn is_covered(problem: &HealthProblem, machines: &Machines, health: &Health) -> bool {
-    let is_any_away = !machines.away.is_empty() || machines.lost_majority.is_some();
-    let is_any_of = |kinds: &[ProblemKind]| kinds.contains(&problem.kind);
-    if problem.kind == ProblemKind::MEMBER_AWAY {
-        problem.node.is_some_and(|node| machines.away.contains(&node) || machines.restored.contains(&node))
-    } else if problem.kind == ProblemKind::COMPARING {
-        health.nodes.iter().all(|node| node.comparing_secs < Some(USUAL_COMPARISON_SECS))
-    } else if problem.kind == ProblemKind::CLEANUP_WAITING {
-        is_any_away && problem.subject != "manifests"
-    } else if is_any_of(&[ProblemKind::NO_MAJORITY, ProblemKind::COPIES_QUEUED]) {
-        is_any_away
-    } else if is_any_of(&[ProblemKind::UNDER_REPLICATED, ProblemKind::TOO_FEW_MEMBERS]) {
-        // A subject names a particular cause, such as too little room for repair.
-        problem.subject.is_empty()
-    } else {
-        is_any_of(&[ProblemKind::SINGLE_COPY, ProblemKind::MARGIN, ProblemKind::ONE_COPY, ProblemKind::FULL])
+    match Problem::of(problem).map_or(Coverage::Never, |problem| problem.meaning().coverage) {
+        Coverage::Never => false,
+        Coverage::Always => true,
+        Coverage::WhileAway(node) => machines.away.contains(&node) || machines.restored.contains(&node),
+        Coverage::WhileAnyIsAway => !machines.away.is_empty() || machines.lost_majority.is_some(),
+        Coverage::WhileComparisonIsShort => {
+            health.nodes.iter().all(|node| node.comparing_secs < Some(USUAL_COMPARISON_SECS))
+        }
     }
 }
 

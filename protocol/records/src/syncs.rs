@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use kepler_api::{HealthProblem, HealthStatus, ProblemKind, SyncInfo, SyncReport, SyncState};
+use kepler_api::{SyncInfo, SyncReport, SyncState};
 use kepler_types::access::{CallerId, InvalidKeyId, UserName};
 use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
@@ -137,18 +137,9 @@ impl SyncRecord {
         (self.is_running(now) && elapsed(since, self.last_contact) >= patience).then_some(since)
     }
 
-    /// The problem of a sync that is overdue. It is only a note, so that no user can change the cluster's status. Alerts go
-    /// to outside servers, so it leaves out the reason and the folder.
-    pub fn problem(&self, key: &SyncKey, user: Option<&UserName>, since: UnixMillis) -> HealthProblem {
-        let text = format!("a two-way sync has been stuck since {}", since.to_seconds_string());
-        let device = match user {
-            Some(user) => format!("on {}, a device of {user}", self.device),
-            None => format!("on {}", self.device),
-        };
-        HealthProblem::new(ProblemKind::SYNC_STUCK, HealthStatus::Ok, text)
-            .about(key.public_id())
-            .caused_by(&device)
-            .remedy("run `kepler sync --list` on that device")
+    /// The name of its device.
+    pub fn device(&self) -> &str {
+        &self.device
     }
 
     /// The record as the API shows it.

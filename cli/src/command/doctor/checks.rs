@@ -410,7 +410,7 @@ fn health(survey: &Survey) -> Vec<Finding> {
         HealthStatus::AtRisk | HealthStatus::Unavailable => Severity::Problem,
     };
     let health = &survey.health;
-    let shown = health.problems.iter().filter(|problem| problem.needs_attention());
+    let shown = health.problems.iter().filter(|problem| kepler_health::needs_attention(problem));
     let has_moved = isolation::changed_address(survey).is_some();
     let findings = shown.map(|problem| {
         let fix = if has_moved && problem.kind == ProblemKind::NO_MAJORITY {

@@ -3,12 +3,14 @@
 	Write `page` and `section` as literals, so that a test can check them: <GuideLink page="PEOPLE" section="add-a-person" text="Help" />
 -->
 <script lang="ts">
-	import { guideHref } from '$lib/format/guide';
+	import { guideHref, problemHref, type GuidePlace } from '$lib/format/guide';
 
-	const { page, section, text = 'Learn more' }: { page: string; section?: string; text?: string } = $props();
+	const props: (GuidePlace | { problem: string }) & { text?: string } = $props();
+
+	const href = $derived('problem' in props ? problemHref(props.problem) : guideHref(props.page, props.section));
 </script>
 
-<a href={guideHref(page, section)} target="_blank" rel="noopener">{text}</a>
+<a {href} target="_blank" rel="noopener">{props.text ?? 'Learn more'}</a>
 
 <style>
 	a {

@@ -1,7 +1,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { guideHref, splitAtGuide } from '$lib/format/guide';
-import { placeOfProblem, PROBLEMS, REMEDIES } from '$lib/format/guide-places';
+import { placeOfRemedy, REMEDIES } from '$lib/format/remedy-places';
 import { brokenLinks, buildGuide } from '../../../scripts/guide';
 import { excerpt, search, sectionsOf } from './guide';
 
@@ -28,11 +28,15 @@ test('every link of a screen leads to a section', () => {
 	expect(brokenLinks(guide, hrefs)).toEqual([]);
 });
 
-test('every problem and remedy leads to a section, and is one that a node reports', () => {
-	const topics = [...PROBLEMS, ...REMEDIES];
-	expect(brokenLinks(guide, topics.map(([page, section]) => guideHref(page, section)))).toEqual([]);
-	expect(topics.flatMap(([, , kinds]) => kinds.split(' ')).filter((kind) => !rust.includes(`"${kind}"`))).toEqual([]);
-	expect(placeOfProblem('of-a-later-release').page).toBe('TROUBLESHOOTING');
+test('every remedy leads to a section, and is one that a node reports', () => {
+	expect(brokenLinks(guide, REMEDIES.map(([page, section]) => guideHref(page, section)))).toEqual([]);
+	expect(REMEDIES.flatMap(([, , actions]) => actions.split(' ')).filter((action) => !rust.includes(`"${action}"`))).toEqual([]);
+	expect(placeOfRemedy('of-a-later-release').page).toBe('TROUBLESHOOTING');
+});
+
+test('a machine that is away leads to its replacement', () => {
+	expect(new Map(guide.problems).get('member-away')).toBe(guideHref('DISKS', 'replace-a-dead-machine'));
+	expect(placeOfRemedy('start-machine')).toEqual({ page: 'DISKS', section: 'replace-a-dead-machine' });
 });
 
 test('every message and alert that names the guide leads to a section', () => {

@@ -9,6 +9,8 @@ export const GUIDE_FILES = '/_app/guide/';
 export interface Guide {
 	contents: MarkdownNode[];
 	pages: GuidePage[];
+	/** Each kind of problem, with the address of its section. */
+	problems: [kind: string, href: string][];
 }
 
 export interface GuidePage {

@@ -18,6 +18,12 @@ export interface GuidePlace {
 	section?: string;
 }
 
+/** For a problem or a remedy without a section of its own. */
+export const GENERAL_ADVICE: GuidePlace = { page: 'TROUBLESHOOTING', section: 'health-is-not-ok' };
+
+/** The guide leads from here to the section about a kind of problem. */
+export const problemHref = (kind: string): string => `${GUIDE_HREF}?problem=${encodeURIComponent(kind)}`;
+
 /** A node names a page by its file, with the heading of a section in quotes before or after it. */
 const MENTION = /(?:"([^"]+)" in )?docs\/guide\/([A-Z\d-]+)\.md(?:, "([^"]+)")?/g;
 

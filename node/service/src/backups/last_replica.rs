@@ -24,6 +24,7 @@ use kepler_backup::schedule::{Backup, State};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::retrieval;
+use kepler_health::records::repaired_from_backup;
 use kepler_replication::chunks::HOLDERS_WITHIN;
 use kepler_types::chunk::ChunkId;
 use kepler_types::record::{self, StoredRecord};
@@ -124,7 +125,7 @@ impl LastReplica {
         for StoredRecord { key, value, .. } in records.scan::<Repairs>().await?.records {
             let looks_after = names.looks_after(&record::name_of::<Repairs>(&key)?);
             match value.unfinished_on {
-                Some(node) if node == handles.me || looks_after && !names.is_reachable(&node) => {
+                Some(node) if node == handles.me || looks_after && !names.is_working(&node) => {
                     self.backups.past.sync_with_majority().await?;
                     let mut returned = RestoredChunks::for_all_versions();
                     returned.insert_unknown();
@@ -249,5 +250,6 @@ impl Worker for LastReplica {
 /// The notes on recent repairs. Health reports an unreadable catalog by itself.
 pub async fn repair_notes(records: &Records) -> Result<Vec<HealthProblem>, ReadError> {
     let all = records.scan::<Repairs>().await?.records;
-    Ok(all.iter().filter_map(|stored| stored.value.note(&stored.key, wall_clock())).collect())
+    let recent = all.iter().filter(|stored| !stored.value.is_old(wall_clock()));
+    Ok(recent.map(|stored| repaired_from_backup(&stored.key, stored.value.chunks, stored.value.at)).collect())
 }

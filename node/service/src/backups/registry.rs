@@ -4,14 +4,15 @@
 use std::time::Duration;
 
 use kepler_api::{
-    BackupChange, BackupInfo, BackupOptions, BackupSecrets, BackupTask, Durability, HealthProblem,
-    HealthStatus, NewBackup, ProblemKind,
+    BackupChange, BackupInfo, BackupOptions, BackupSecrets, BackupTask, Durability, HealthProblem, NewBackup,
 };
 use kepler_backup::format::Id;
 use kepler_backup::io;
-use kepler_backup::schedule::{Backup, RestoredRepository, State};
+use kepler_backup::schedule::{Backup, Fault, FaultKind, RestoredRepository, State};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
+use kepler_health::Problem;
+use kepler_health::records::{faulty_backup, unknown_backups};
 use kepler_records::history::Folder;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::StoredRecord;
@@ -255,7 +256,7 @@ impl Backups {
 
     async fn describe(&self, name: String, backup: Backup, state: State) -> Result<BackupInfo, ReadError> {
         let backup = backup.as_of(&state);
-        let waiting_for = disk_node(&backup).filter(|node| !self.names.is_reachable(node));
+        let waiting_for = disk_node(&backup).filter(|node| !self.names.is_working(node));
         let warnings = self.warnings(&backup).await?;
         let mut info = state.info(name, backup, waiting_for, wall_clock());
         info.warnings.extend(warnings);
@@ -297,16 +298,23 @@ impl Backups {
 pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthProblem>), ReadError> {
     match local(records).await {
         Ok(all) => {
-            let problems =
-                all.iter().flat_map(|(name, backup, state)| state.problems(name, backup, wall_clock()));
+            let problems = all.iter().flat_map(|(name, backup, state)| {
+                state.faults(backup, wall_clock()).into_iter().map(|fault| problem_of(name, &fault))
+            });
             Ok((Some(all.len()), problems.collect()))
         }
         Err(error @ ReadError::Store(_)) => Err(error),
-        Err(error) => {
-            let text = format!("the state of the backups is unknown: {error}");
-            Ok((None, vec![HealthProblem::new(ProblemKind::BACKUP_LATE, HealthStatus::Degraded, text)]))
-        }
+        Err(error) => Ok((None, vec![unknown_backups(&error.to_string())])),
     }
+}
+
+fn problem_of(backup: &str, fault: &Fault<'_>) -> HealthProblem {
+    let problem = match fault.kind {
+        FaultKind::Late => Problem::BackupLate,
+        FaultKind::Damaged => Problem::BackupDamaged,
+        FaultKind::Unpruned => Problem::BackupUnpruned,
+    };
+    faulty_backup(&problem(backup.to_owned()), backup, &fault.text, fault.error)
 }
 
 /// The time of the newest complete snapshot of any backup, and the backups whose last run failed.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use kepler_api::{FollowStatus, HealthProblem, HealthStatus, NewFollow, ProblemKind};
+use kepler_api::{FollowStatus, HealthProblem, NewFollow};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook::{self, dynamic_dns};
@@ -169,14 +169,7 @@ pub async fn status(handles: &Handles, records: &Records) -> Result<Option<Follo
 pub async fn problem(handles: &Handles, records: &Records) -> Result<Option<HealthProblem>, ReadError> {
     let following = read(records).await?;
     let cause = following.status(&eligible(handles, &following)).and_then(|status| status.problem);
-    let text = if following.is_in_doubt() {
-        "the dynamic DNS name may not lead to a node"
-    } else {
-        "the dynamic DNS name is not being updated"
-    };
-    let problem = HealthProblem::new(ProblemKind::DYNAMIC_DNS, HealthStatus::Degraded, text);
-    Ok(cause
-        .map(|cause| problem.caused_by(&cause).remedy("fix the cause, then run `kepler https follow` again")))
+    Ok(cause.map(|cause| kepler_health::records::failing_dynamic_dns(following.is_in_doubt(), &cause)))
 }
 
 async fn read(records: &Records) -> Result<DynamicDnsRecord, ReadError> {
@@ -298,7 +291,7 @@ impl Updater {
     fn observe(&mut self, following: &DynamicDnsRecord) {
         let Handles { me, view, roster_status, swarm, store, .. } = &self.dns.handles;
         let view = view.borrow().clone();
-        let may_vote = roster_status.borrow().standing().is_ok() && !view.fitness(me).is_unfit();
+        let may_vote = roster_status.borrow().standing().is_ok() && view.is_working(me);
         let has_majority = may_vote && self.dns.handles.reaches_majority();
         self.claimant.observe(following, has_majority, store.now());
         let location = Location {

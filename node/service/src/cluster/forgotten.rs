@@ -92,6 +92,7 @@ impl ForgottenMachines {
 
     pub(crate) async fn problems(&self) -> Result<Vec<HealthProblem>, ReadError> {
         let machines = self.records.scan::<ForgottenMachine>().await?.records;
-        Ok(machines.iter().filter_map(|stored| stored.value.problem(stored.key)).collect())
+        let unlocked = machines.iter().filter(|stored| stored.value.has_outlasted_reset);
+        Ok(unlocked.map(|stored| kepler_health::records::not_locked_out(stored.key)).collect())
     }
 }

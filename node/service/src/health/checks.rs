@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use kepler_alerts::records::Alert;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
-use kepler_health::{self as health, Facts, NodeReport};
+use kepler_health::{self as health, Facts, NodeReport, Problem};
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 use tokio::time::Instant;
@@ -57,6 +57,8 @@ impl Cluster {
         let mut failed = FailedReads::default();
         let keeps_history = self.handles.store.catalog().keeps_history().await;
         let keeps_history = failed.or_default(keeps_history.map_err(ReadError::from));
+        let joint_roster = self.handles.store.cluster().joint_roster().await;
+        let joint_roster = failed.or_default(joint_roster.map_err(ReadError::from));
         let (backups, backup_problems) = failed.or_default(Box::pin(backups::problems(&self.records)).await);
         let repairs = failed.or_default(Box::pin(backups::repair_notes(&self.records)).await);
         let certificate = failed.or_default(Box::pin(https::warning(&self.records)).await);
@@ -77,6 +79,7 @@ impl Cluster {
         let successors = health::successors(roster, &view);
         let facts = Facts {
             roster,
+            joint_roster: joint_roster.as_ref(),
             states: &states,
             successors: &successors,
             conditions: &conditions,
@@ -96,9 +99,7 @@ impl Cluster {
             health.add_problems(roster.and_then(health::without_backup));
         }
         health.add_problems(repairs);
-        health.add_problems(certificate.map(|text| {
-            api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
-        }));
+        health.add_problems(certificate.map(|text| Problem::Certificate.report(text)));
         health.add_problems(dns);
         health.add_problems(syncs);
         self.onsets.lock().date(&mut health.problems, wall_clock());

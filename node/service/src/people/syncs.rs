@@ -118,7 +118,8 @@ impl Syncs {
         let mut problems = Vec::new();
         for (since, stored) in overdue.into_iter().take(MAX_PROBLEMS) {
             if let KeyState::Valid(user) = self.key_state(&stored.key).await? {
-                problems.push(stored.value.problem(&stored.key, user.as_ref(), since));
+                let (id, device) = (stored.key.public_id(), stored.value.device());
+                problems.push(kepler_health::records::stuck_sync(id, device, user.as_ref(), since));
             }
         }
         Ok(problems)

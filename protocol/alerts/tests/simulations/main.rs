@@ -27,6 +27,8 @@ enum Kind {
     Offline,
     Full,
     FailedDisk,
+    Restored,
+    BrokenLink,
     LateBackup,
 }
 
@@ -38,11 +40,12 @@ struct Fault {
 }
 
 fn plan(seed: u64, size: usize, count: usize) -> Vec<Fault> {
-    use Kind::{CutOff, Down, FailedDisk, Full, LateBackup, Offline};
+    use Kind::{BrokenLink, CutOff, Down, FailedDisk, Full, LateBackup, Offline, Restored};
     let mut rng = fastrand::Rng::with_seed(seed);
     let fault = |_| {
-        let kind =
-            rng.choice([Down, Down, CutOff, Offline, Full, FailedDisk, FailedDisk, LateBackup]).unwrap();
+        let kind = rng
+            .choice([Down, Down, CutOff, Offline, Full, FailedDisk, Restored, BrokenLink, LateBackup])
+            .unwrap();
         let begin = rng.u64(..STORM);
         // A restart, something near the delay, or an outage.
         let longest = rng.choice([120, 2 * AFTER, 4 * HOUR, 4 * HOUR]).unwrap();
@@ -62,6 +65,8 @@ fn faults_at(plan: &[Fault], seconds: u64) -> Faults {
         offline: those(Kind::Offline),
         full: those(Kind::Full),
         failed_disks: those(Kind::FailedDisk),
+        restored: those(Kind::Restored),
+        broken_links: those(Kind::BrokenLink),
         late_backups: those(Kind::LateBackup),
     }
 }

@@ -84,7 +84,7 @@ impl Owner {
             }
             let problem = problem.trim_start_matches("keeps coming back: ").to_owned();
             let is_open = heading.is_empty();
-            if !is_open && (0..self.size).any(|node| local_problems(node, faults).contains(&problem)) {
+            if !is_open && self.lasting(faults).contains(&problem) {
                 return Err(problem);
             }
             let news = match faults.full.contains(&sender) {
@@ -94,6 +94,13 @@ impl Owner {
             self.news.insert(problem, news);
         }
         Ok(())
+    }
+
+    /// All problems that exist, whether or not any node can see them.
+    fn lasting(&self, faults: &Faults) -> Vec<String> {
+        let local = (0..self.size).flat_map(|node| local_problems(node, faults));
+        let away = faults.down.iter().map(|node| format!("n{node} is away"));
+        local.chain(away).chain(faults.broken_ends(self.size).map(broken_link)).collect()
     }
 
     fn replicate(&mut self, faults: &Faults) {
@@ -115,7 +122,10 @@ impl Owner {
             true => local_problems(other, faults),
             false => vec![format!("n{other} is away")],
         };
-        (0..self.size).flat_map(of_member).collect()
+        let reaches_both =
+            |(one, other): &(usize, usize)| faults.connects(node, *one) && faults.connects(node, *other);
+        let links = faults.broken_ends(self.size).filter(reaches_both).map(broken_link);
+        (0..self.size).flat_map(of_member).chain(links).collect()
     }
 }
 
@@ -129,5 +139,12 @@ fn local_problems(node: usize, faults: &Faults) -> Vec<String> {
     if faults.failed_disks.contains(&node) {
         problems.push(format!("a disk of n{node} has failed"));
     }
+    if faults.restored.contains(&node) {
+        problems.push(format!("n{node} was restored"));
+    }
     problems
+}
+
+fn broken_link((one, other): (usize, usize)) -> String {
+    format!("n{one} cannot reach n{other}")
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use kepler_alerts::records::Notice;
 use kepler_alerts::{Check, Watcher};
-use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_api::{AlertInfo, Health, HealthStatus, NodeHealth};
+use kepler_health::{LinkEnds, MemberPart, Problem};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -26,6 +27,10 @@ pub struct Faults {
     /// These nodes are full, and cannot write records.
     pub full: BTreeSet<usize>,
     pub failed_disks: BTreeSet<usize>,
+    /// These nodes have lost files in a restore.
+    pub restored: BTreeSet<usize>,
+    /// These nodes reach the next one only through others.
+    pub broken_links: BTreeSet<usize>,
     pub late_backups: BTreeSet<usize>,
 }
 
@@ -34,6 +39,11 @@ impl Faults {
     pub fn connects(&self, one: usize, other: usize) -> bool {
         let both_run = !self.down.contains(&one) && !self.down.contains(&other);
         both_run && self.cut_off.contains(&one) == self.cut_off.contains(&other)
+    }
+
+    /// The ends of each broken link among `size` nodes.
+    pub fn broken_ends(&self, size: usize) -> impl Iterator<Item = (usize, usize)> {
+        self.broken_links.iter().map(|one| (*one, one + 1)).filter(move |(_, other)| *other < size)
     }
 }
 
@@ -153,41 +163,41 @@ impl World {
 
     /// Health as a node sees it that reaches these nodes.
     fn health(&self, reachable: &[usize], faults: &Faults) -> Health {
-        let degraded = |kind, text: String| HealthProblem::new(kind, HealthStatus::Degraded, text);
         let mut problems = Vec::new();
         let mut health = Health::default();
         if self.nodes.len() < 3 {
             let severity = if self.nodes.len() == 1 { HealthStatus::AtRisk } else { HealthStatus::Degraded };
-            problems.push(HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, severity, "too few members"));
+            problems.push(Problem::TooFewMembers.report_as(severity, "too few members"));
         }
         if 2 * reachable.len() <= self.nodes.len() {
-            problems.push(HealthProblem::new(
-                ProblemKind::NO_MAJORITY,
-                HealthStatus::Unavailable,
-                "no majority",
-            ));
+            problems.push(Problem::NoRosterMajority.report("no majority"));
         }
         for backup in &faults.late_backups {
-            problems.push(
-                degraded(ProblemKind::BACKUP_LATE, format!("backup {backup} is late"))
-                    .about(backup.to_string()),
-            );
+            problems.push(Problem::BackupLate(backup.to_string()).report(format!("backup {backup} is late")));
+        }
+        for (one, other) in faults.broken_ends(self.nodes.len()) {
+            if reachable.contains(&one) && reachable.contains(&other) {
+                let link = Problem::BrokenLink(LinkEnds(self.nodes[one].id, self.nodes[other].id));
+                problems.push(link.report(format!("n{one} cannot reach n{other}")));
+            }
         }
         for (index, Node { id, watcher, .. }) in self.nodes.iter().enumerate() {
             if !reachable.contains(&index) {
-                problems.push(degraded(ProblemKind::MEMBER_AWAY, format!("{id} is away")).on(*id));
+                problems.push(Problem::MemberAway(*id).report(format!("{id} is away")));
                 if self.flaw != Some(Flaw::SilentMembersVanish) {
                     health.nodes.push(NodeHealth::silent(*id));
                 }
                 continue;
             }
             if faults.full.contains(&index) {
-                problems.push(degraded(ProblemKind::FULL, format!("{id} is full")).on(*id));
+                problems.push(Problem::Full(*id).report(format!("{id} is full")));
             }
             if faults.failed_disks.contains(&index) {
-                problems.push(
-                    degraded(ProblemKind::DISK, format!("a disk of {id} has failed")).on_part(*id, "/mnt"),
-                );
+                let disk = Problem::Disk(MemberPart::new(*id, "/mnt"));
+                problems.push(disk.report(format!("a disk of {id} has failed")));
+            }
+            if faults.restored.contains(&index) {
+                problems.push(Problem::DatabaseRestored(*id).report(format!("{id} was restored")));
             }
             let failing_alerts = watcher.iter().filter_map(|watcher| watcher.failure(self.now())).collect();
             health.nodes.push(NodeHealth { failing_alerts, ..NodeHealth::idle(*id) });

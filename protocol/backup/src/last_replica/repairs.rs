@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kepler_api::{DAY, HealthProblem, HealthStatus, ProblemKind};
+use kepler_api::DAY;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record};
 use kepler_types::time::UnixMillis;
@@ -39,24 +39,5 @@ impl Repairs {
     /// Whether it is too old for a note. A time far in the future is that of a wrong clock.
     pub fn is_old(&self, now: UnixMillis) -> bool {
         age(self.at, now).max(age(now, self.at)) > NOTED_FOR
-    }
-
-    /// The note for health.
-    pub fn note(&self, backup: &str, now: UnixMillis) -> Option<HealthProblem> {
-        if self.is_old(now) {
-            return None;
-        }
-        let chunks = match self.chunks {
-            // The search was interrupted before it could count them.
-            0 => "lost chunks".to_owned(),
-            1 => "1 lost chunk".to_owned(),
-            count => format!("{count} lost chunks"),
-        };
-        let text = format!(
-            "repair fetched {chunks} from the backup {backup}, last at {}",
-            self.at.to_seconds_string()
-        );
-        let note = HealthProblem::new(ProblemKind::REPAIRED_FROM_BACKUP, HealthStatus::Ok, text);
-        Some(note.about(backup).remedy("no node had an intact copy, so check the disks"))
     }
 }

@@ -1,6 +1,6 @@
 //! What the state of a backup means for health and for `kepler backup status`.
 
-use kepler_api::{BackupInfo, BackupTask, HealthProblem, HealthStatus, ProblemKind};
+use kepler_api::{BackupInfo, BackupTask};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 
@@ -9,45 +9,39 @@ use crate::age;
 use crate::check::LOST_SNAPSHOTS;
 
 /// Something that is wrong with a backup.
-struct Fault<'a> {
-    kind: ProblemKind,
+#[derive(Debug)]
+pub struct Fault<'a> {
+    pub kind: FaultKind,
     /// The end of a sentence about the backup.
-    text: String,
-    error: Option<&'a str>,
+    pub text: String,
+    pub error: Option<&'a str>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultKind {
+    Late,
+    Damaged,
+    Unpruned,
 }
 
 impl State {
-    /// The problems of the backup `name`, for health.
-    pub fn problems(&self, name: &str, backup: &Backup, now: UnixMillis) -> Vec<HealthProblem> {
-        let problems = self.faults(backup, now).into_iter().map(|fault| {
-            let text = format!("the backup {name} {}", fault.text);
-            let problem = HealthProblem::new(fault.kind, HealthStatus::Degraded, text)
-                .about(name)
-                .remedy("see `kepler backup status`");
-            match fault.error {
-                Some(error) => problem.caused_by(error),
-                None => problem,
-            }
-        });
-        problems.collect()
-    }
-
     /// The worst problem, as the end of a sentence about the backup.
     pub fn problem(&self, backup: &Backup, now: UnixMillis) -> Option<String> {
         self.faults(backup, now).into_iter().next().map(|fault| fault.text)
     }
 
-    fn faults(&self, backup: &Backup, now: UnixMillis) -> Vec<Fault<'_>> {
+    /// All that is wrong with it, the worst first.
+    pub fn faults(&self, backup: &Backup, now: UnixMillis) -> Vec<Fault<'_>> {
         let error_of = |task| self.failure(task).and_then(|attempt| attempt.error.as_deref());
         let mut faults = Vec::new();
         let since = self.complete_at.unwrap_or(backup.added_at);
         if self.is_paused {
             let text = "is paused since the keys were reset: replace it, or confirm it with `kepler backup set NAME --resume`";
-            faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text: text.to_owned(), error: None });
+            faults.push(Fault { kind: FaultKind::Late, text: text.to_owned(), error: None });
         } else if age(since, now) > backup.every.saturating_mul(2) {
             let text = format!("is late, with no complete run since {}", since.to_seconds_string());
             let error = error_of(BackupTask::Run).or(error_of(BackupTask::Open));
-            faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text, error });
+            faults.push(Fault { kind: FaultKind::Late, text, error });
         }
         if self.damage.is_broken || self.damage.packs > 0 {
             let text = if self.damage.is_broken {
@@ -55,17 +49,17 @@ impl State {
             } else {
                 "has damaged packs"
             };
-            faults.push(Fault { kind: ProblemKind::BACKUP_DAMAGED, text: text.to_owned(), error: None });
+            faults.push(Fault { kind: FaultKind::Damaged, text: text.to_owned(), error: None });
         }
         if let Some(file) = &self.damage.bad_file
-            && faults.iter().all(|fault| fault.kind != ProblemKind::BACKUP_DAMAGED)
+            && faults.iter().all(|fault| fault.kind != FaultKind::Damaged)
         {
             let text = "has a damaged file".to_owned();
-            faults.push(Fault { kind: ProblemKind::BACKUP_DAMAGED, text, error: Some(file) });
+            faults.push(Fault { kind: FaultKind::Damaged, text, error: Some(file) });
         }
         if self.failed_prunes >= FAILED_PRUNES {
             faults.push(Fault {
-                kind: ProblemKind::BACKUP_UNPRUNED,
+                kind: FaultKind::Unpruned,
                 text: format!("frees no space, because its last {} prunes failed", self.failed_prunes),
                 error: error_of(BackupTask::Prune),
             });

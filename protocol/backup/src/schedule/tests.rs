@@ -1,5 +1,4 @@
 use kepler_api::BackupTask::{Check, Open, Prune, Run};
-use kepler_api::ProblemKind;
 
 use super::*;
 
@@ -84,16 +83,17 @@ fn prunes_that_keep_failing_are_a_problem_beside_a_late_run() {
     let prune = |state, error: Option<&str>| {
         attempt(state, Prune, 0, Outcome { error: error.map(str::to_owned), ..opened() })
     };
-    let kinds = |state: &State, now| -> Vec<ProblemKind> {
-        state.problems("usb", &backup(false), at(now)).into_iter().map(|problem| problem.kind).collect()
+    let kinds = |state: &State, now| -> Vec<FaultKind> {
+        state.faults(&backup(false), at(now)).into_iter().map(|fault| fault.kind).collect()
     };
     let once = prune(State::default(), Some("locked"));
     assert_eq!(kinds(&once, 0), []);
     let twice = prune(once, Some("locked"));
-    assert_eq!(kinds(&twice, 3_000), [ProblemKind::BACKUP_LATE, ProblemKind::BACKUP_UNPRUNED]);
+    assert_eq!(kinds(&twice, 3_000), [FaultKind::Late, FaultKind::Unpruned]);
+    let fault = &twice.faults(&backup(false), at(0))[0];
     assert_eq!(
-        twice.problems("usb", &backup(false), at(0))[0].text,
-        "the backup usb frees no space, because its last 2 prunes failed (locked)"
+        (&*fault.text, fault.error),
+        ("frees no space, because its last 2 prunes failed", Some("locked"))
     );
     assert_eq!(kinds(&prune(twice, None), 0), []);
 }

@@ -2,9 +2,10 @@
 //!
 //! They are counted last. The findings about those members and the margin already say how bad their absence is.
 
-use kepler_api::{Health, NodeHealth, ProblemKind};
+use kepler_api::{Health, NodeHealth};
 
-use super::{Findings, count, note};
+use super::{Findings, count};
+use crate::problem::Problem;
 
 /// Adds them to the counts of the cluster and of each node.
 pub(super) fn report(health: &mut Health, nodes: &mut [NodeHealth], findings: &mut Findings) {
@@ -22,6 +23,6 @@ pub(super) fn report(health: &mut Health, nodes: &mut [NodeHealth], findings: &m
             "{chunks_have} an owner that is away: repair waits REPAIR_DELAY_SECS for it to return, or longer if the other \
              members are too small to hold its data"
         );
-        findings.push(note(ProblemKind::REBALANCING, text).about("awaited"));
+        findings.push(Problem::AwaitedOwners.report(text));
     }
 }

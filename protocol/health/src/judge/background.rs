@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_api::HealthStatus::Degraded;
-use kepler_api::{FailingAlert, HealthProblem, NodeHealth, ProblemKind, TaskState, TaskStatus};
+use kepler_api::{FailingAlert, HealthProblem, NodeHealth, TaskState, TaskStatus};
 use kepler_types::node_id::NodeId;
 
 use super::{Findings, listed};
+use crate::problem::{MemberPart, Problem};
 
 pub(super) fn report(nodes: &[NodeHealth], findings: &mut Findings) {
     let mut alerts = BTreeMap::<&str, (&FailingAlert, BTreeSet<NodeId>)>::new();
@@ -23,9 +23,7 @@ pub(super) fn report(nodes: &[NodeHealth], findings: &mut Findings) {
 fn task(node: NodeId, status: &TaskStatus) -> Option<HealthProblem> {
     let problem = |state: &str| {
         let text = format!("the task {} on {node} {state}", status.name);
-        HealthProblem::new(ProblemKind::TASK, Degraded, text)
-            .on_part(node, &status.name)
-            .remedy("see `kepler tasks`")
+        Problem::Task(MemberPart::new(node, &status.name)).report(text).remedy("see `kepler tasks`")
     };
     match (status.state, &status.last_error) {
         (TaskState::Ok | TaskState::Retrying, _) => None,
@@ -38,8 +36,8 @@ fn task(node: NodeId, status: &TaskStatus) -> Option<HealthProblem> {
 fn undelivered(alert: &FailingAlert, senders: &BTreeSet<NodeId>) -> HealthProblem {
     let FailingAlert { id, server, error } = alert;
     let text = format!("{} cannot deliver the alert {id}", listed(senders));
-    HealthProblem::new(ProblemKind::ALERT_FAILING, Degraded, text)
-        .about(id)
+    Problem::AlertFailing(id.clone())
+        .report(text)
         .caused_by(&format!("{server}: {error}"))
         .remedy(format!("check the receiver with `kepler alert test {id}`, or remove the alert"))
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::HealthStatus::Degraded;
-use kepler_api::{HealthProblem, NodeHealth, ProblemKind};
+use kepler_api::NodeHealth;
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
 use super::{Facts, Findings, listed, silent_members};
+use crate::problem::{MemberPart, Problem};
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let Some(roster) = facts.roster else { return };
@@ -19,8 +19,8 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Fin
         let forgotten: BTreeSet<NodeId> = condition.removal_obstacles.keys().copied().collect();
         let advice = advice_on_absent(&(&silent - &forgotten), id);
         let problem = |command: &str, text: String, advice: &str| {
-            HealthProblem::new(ProblemKind::COMMAND_WAITING, Degraded, text)
-                .on_part(id, command)
+            Problem::CommandWaiting(MemberPart::new(id, command))
+                .report(text)
                 .remedy(format!("{advice}To cancel, run `kepler cluster {command} --cancel` on {id}"))
         };
         for (member, cause) in &condition.removal_obstacles {

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
-use kepler_api::{HealthProblem, ProblemKind};
+use kepler_api::HealthProblem;
+use kepler_api::HealthStatus::AtRisk;
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
-use super::{Facts, Findings, count, listed, note, verb};
+use super::{Facts, Findings, count, listed, verb};
+use crate::problem::Problem;
 
 /// The note for a cluster without a backup, if that would be its only second copy.
 pub fn without_backup(roster: &Roster) -> Option<HealthProblem> {
     let text = "every file has one copy and no backup, so a lost disk loses it".to_owned();
-    let problem =
-        note(ProblemKind::ONE_COPY, text).about("backup").remedy("add one with `kepler backup add`");
+    let problem = Problem::OneCopyWithoutBackup.report(text).remedy("add one with `kepler backup add`");
     (roster.members.len() == 1 && roster.wanted_copies() == 1).then_some(problem)
 }
 
@@ -22,10 +22,8 @@ pub(super) fn report(facts: &Facts<'_>, roster: &Roster, silent: &BTreeSet<NodeI
     // No other member holds these chunks, so none counts them as missing.
     for node in silent.iter().filter(|node| roster.copies() == 1 && !roster.is_witness(node)) {
         let text = format!("the files whose only copy is on {node} cannot be read");
-        findings
-            .push(HealthProblem::new(ProblemKind::ONE_COPY, Unavailable, text).on(*node).remedy("start it"));
+        findings.push(Problem::OnlyCopyAway(*node).report(text).remedy("start it"));
     }
-    let too_few = |severity, text| HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, severity, text);
     let members = roster.members.len();
     let wanted = usize::from(roster.wanted_copies());
     let leaves = |id: &&NodeId| facts.states.get(id) == Some(&State::Leaving);
@@ -37,25 +35,25 @@ pub(super) fn report(facts: &Facts<'_>, roster: &Roster, silent: &BTreeSet<NodeI
         let leaving = listed(&leaving);
         let text =
             format!("once {leaving} {have} left, there are {copies} of everything instead of {wanted}");
-        findings.push(too_few(Degraded, text).about("leaving").remedy("add nodes"));
+        findings.push(Problem::TooFewAfterLeave.report(text).remedy("add nodes"));
     }
     let remedy = format!("add nodes, or accept that with `kepler cluster redundancy {members}`");
     if members == 1 && wanted > 1 {
         let text = format!("the cluster has one member, so everything has one copy instead of {wanted}");
-        findings.push(too_few(AtRisk, text).remedy(remedy));
+        findings.push(Problem::TooFewMembers.report_as(AtRisk, text).remedy(remedy));
     } else if members < wanted {
         let text = format!("the cluster has {members} members for {wanted} copies of everything");
-        findings.push(too_few(Degraded, text).remedy(remedy));
+        findings.push(Problem::TooFewMembers.report(text).remedy(remedy));
     } else if staying > 1
         && let Some(holder) = roster.sole_holder()
     {
         let text = format!("{holder} has the only copy of every file until a redundancy is chosen");
         let remedy = "keep two with `kepler cluster redundancy 2`, or spread the one with `kepler cluster redundancy 1`";
-        findings.push(HealthProblem::new(ProblemKind::ONE_COPY, Degraded, text).remedy(remedy));
+        findings.push(Problem::OneCopy.report(text).remedy(remedy));
     } else if staying > 1 && roster.copies() == 1 {
         let text =
             format!("the cluster keeps one copy, so losing any of its {members} members can lose files");
-        let problem = HealthProblem::new(ProblemKind::ONE_COPY, Degraded, text);
+        let problem = Problem::OneCopy.report(text);
         findings.push(problem.remedy("keep two with `kepler cluster redundancy 2`"));
     }
 }

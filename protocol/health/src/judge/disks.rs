@@ -1,11 +1,10 @@
 //! Findings about the disks of nodes that have `CHUNK_DIRS`.
 
-use kepler_api::{
-    DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind, describe_disk,
-};
+use kepler_api::{DiskState, DiskStatus, HealthStatus, NodeHealth, describe_disk};
 
 use super::Findings;
 use super::recovery::safeguards;
+use crate::problem::{MemberPart, Problem};
 
 /// Whether a disk that holds chunks cannot be read.
 pub(crate) fn is_missing(disk: &DiskStatus) -> bool {
@@ -33,8 +32,8 @@ pub(crate) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &
             let status =
                 if disk.state.is_fault() || is_stalled { HealthStatus::Degraded } else { HealthStatus::Ok };
             findings.push(
-                HealthProblem::new(ProblemKind::DISK, status, problem)
-                    .on_part(node.node, &disk.path)
+                Problem::Disk(MemberPart::new(node.node, &disk.path))
+                    .report_as(status, problem)
                     .remedy(advice),
             );
         }

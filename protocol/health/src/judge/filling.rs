@@ -5,16 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::HealthStatus::Degraded;
-use kepler_api::{Health, HealthProblem, NodeHealth, ProblemKind};
+use kepler_api::{HealthProblem, NodeHealth};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::{NodeConditions, NodeReport, listed, verb};
+use crate::problem::Problem;
 use kepler_chunks::replicator::FillStage;
-
-/// The subject of the [`problem`].
-const SUBJECT: &str = "filling";
 
 /// Whether a member that is being filled lacks chunks which no running member has. The dead members then stay on the
 /// roster, so that the summary goes on naming the machine to switch on.
@@ -55,14 +52,7 @@ pub(crate) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) ->
         listed(unverified),
         listed(down)
     );
-    HealthProblem::new(ProblemKind::COMPARING, Degraded, text)
-        .about(SUBJECT)
-        .remedy("start the nodes that are down, and keep their disks")
-}
-
-/// Whether `health` has found members that are [`unverified`].
-pub(crate) fn has_unverified(health: &Health) -> bool {
-    health.problems.iter().any(|problem| problem.kind == ProblemKind::COMPARING && problem.subject == SUBJECT)
+    Problem::UnverifiedFilling.report(text).remedy("start the nodes that are down, and keep their disks")
 }
 
 /// Why forgetting members may lose files.

@@ -4,16 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::HealthStatus::Degraded;
-use kepler_api::{Health, HealthProblem, NodeHealth, ProblemKind};
+use kepler_api::{HealthProblem, NodeHealth};
 use kepler_types::fitness::Fitness;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
-use super::{Facts, Findings, MOST_NAMED, no_majority, note};
-
-/// The subject of the problem that the asked node is [isolated](is_isolated).
-const ISOLATED: &str = "links";
+use super::{Facts, Findings, MOST_NAMED};
+use crate::problem::{LinkEnds, Problem};
 
 /// Whether the asked node's own links keep a majority from answering. It then knows nothing about the others.
 pub(crate) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
@@ -31,14 +28,7 @@ pub(crate) fn is_isolated(facts: &Facts<'_>, nodes: &[NodeHealth]) -> bool {
 pub(crate) fn isolation() -> HealthProblem {
     let text =
         "this node hears the gossip of a majority, but gets no answers from their transfer ports".to_owned();
-    no_majority(text).about(ISOLATED).remedy("Check the firewall and the network of this machine first")
-}
-
-pub(crate) fn reports_isolation(health: &Health) -> bool {
-    health
-        .problems
-        .iter()
-        .any(|problem| problem.kind == ProblemKind::NO_MAJORITY && problem.subject == ISOLATED)
+    Problem::Isolation.report(text).remedy("Check the firewall and the network of this machine first")
 }
 
 /// Drops the reports of unfit members, so that nothing counts on their copies or votes.
@@ -61,18 +51,17 @@ pub(crate) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], is_isolated: bool,
         let ailment = fencing(facts, id).or_else(|| absence(id, of(facts, id)));
         let is_behind_broken_link = broken.iter().any(|ends| ends.contains(&id));
         if ailment.is_some() || is_heard(facts, id) && (is_isolated || is_behind_broken_link) {
-            findings.retain(|problem| problem.kind != ProblemKind::MEMBER_AWAY || problem.node != Some(id));
+            findings.retain(|problem| !Problem::MemberAway(id).is(problem));
         }
         findings.extend(ailment);
     }
     for node in nodes.iter().filter(|node| of(facts, node.node) == Fitness::SlowLinks) {
         let text = format!("all links of {} are many times slower than those of the others", node.node);
-        findings.push(note(ProblemKind::SLOW_LINKS, text).on(node.node).remedy("Check its cable or Wi-Fi"));
+        findings.push(Problem::SlowLinks(node.node).report(text).remedy("Check its cable or Wi-Fi"));
     }
     for [one, other] in broken.into_iter().take(MOST_NAMED) {
         let text = format!("{one} and {other} cannot reach each other");
-        let problem =
-            HealthProblem::new(ProblemKind::BROKEN_LINK, Degraded, text).on_part(one, other.as_str());
+        let problem = Problem::BrokenLink(LinkEnds(one, other)).report(text);
         findings.push(problem.remedy("Check their firewalls, and the network between them"));
     }
 }
@@ -89,7 +78,7 @@ fn fencing(facts: &Facts<'_>, node: NodeId) -> Option<HealthProblem> {
     let version = facts.conditions.get(&node)?.fenced_version.as_ref()?;
     let text = format!("{node} runs KeplerFS {version}, which is too old to work with this release");
     let remedy = "Upgrade KeplerFS on it. It keeps its data meanwhile";
-    Some(HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, text).on(node).remedy(remedy))
+    Some(Problem::MemberAway(node).report(text).remedy(remedy))
 }
 
 fn of(facts: &Facts<'_>, node: NodeId) -> Fitness {
@@ -112,7 +101,7 @@ fn absence(node: NodeId, fitness: Fitness) -> Option<HealthProblem> {
             (format!("{node} did not answer in time: its links are slow"), "Check its cable or Wi-Fi")
         }
     };
-    Some(HealthProblem::new(ProblemKind::MEMBER_AWAY, Degraded, text).on(node).remedy(remedy))
+    Some(Problem::MemberAway(node).report(text).remedy(remedy))
 }
 
 /// The ends of each link that one of them finds broken, in order. An unfit member is the cause of its own.

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_api::{
-    Health, HealthProblem, HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth, ProblemKind,
-};
+use kepler_api::{Health, HealthProblem, HealthStatus, HostFinding, HostFindingKind, HostStatus, NodeHealth};
 use kepler_types::node_id::NodeId;
 
-use super::{NodeConditions, listed, note, roughly};
+use super::{NodeConditions, listed, roughly};
+use crate::problem::{MemberPart, Problem};
 
 /// Clocks may differ by this much. Beyond it, locks, keys and links expire at visibly different times on different nodes.
 const CLOCK_TOLERANCE_MS: u64 = 60_000;
@@ -31,26 +30,26 @@ pub(crate) fn judge(nodes: &[NodeHealth], replicas: usize) -> HostFindings {
 
 /// A finding as a problem of the cluster.
 pub(crate) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthProblem {
-    let problem = |kind| HealthProblem::new(kind, severity, &finding.problem).remedy(&finding.fix);
-    match (finding.kind, &finding.nodes[..]) {
-        (HostFindingKind::Clock, [node]) => problem(ProblemKind::CLOCK).on(*node),
-        (HostFindingKind::Clock, _) => problem(ProblemKind::CLOCK),
+    let problem = match (finding.kind, &finding.nodes[..]) {
+        (HostFindingKind::Clock, [node]) => Problem::WrongClock(*node),
+        (HostFindingKind::Clock, _) => Problem::DifferingClocks,
         (HostFindingKind::SharedMachine, nodes) => {
-            problem(ProblemKind::SHARED_MACHINE).about(listed(&nodes.iter().copied().collect()))
+            Problem::SharedMachine(listed(&nodes.iter().copied().collect()))
         }
-        (HostFindingKind::ApiTokens, _) => problem(ProblemKind::API_TOKENS),
-    }
+        (HostFindingKind::ApiTokens, _) => Problem::ApiTokens,
+    };
+    problem.report_as(severity, &finding.problem).remedy(&finding.fix)
 }
 
 /// Reports an unfinished lock-out in place of differing tokens, whose remedy would give the thief the new one.
 pub fn report_unfinished_lock_out(health: &mut Health, stolen: &BTreeSet<NodeId>) {
     health.host_findings.retain(|finding| finding.kind != HostFindingKind::ApiTokens);
-    health.problems.retain(|problem| problem.kind != ProblemKind::API_TOKENS);
+    health.problems.retain(|problem| !Problem::ApiTokens.is(problem));
     let stolen = listed(stolen);
     let text = format!("the lock-out of {stolen} is not finished, so the old keys may still work");
-    let problem = HealthProblem::new(ProblemKind::LOCK_OUT_UNFINISHED, HealthStatus::Degraded, text);
+    let problem = Problem::LockOutUnfinished(stolen).report(text);
     let remedy = "unless it is running, repeat `kepler cluster lock-out`";
-    health.add_problems([problem.about(stolen).remedy(remedy)]);
+    health.add_problems([problem.remedy(remedy)]);
 }
 
 /// A note for each member whose expiry waits. It is no fault, because a long shutdown looks the same.
@@ -58,7 +57,7 @@ pub(crate) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = H
     conditions.iter().filter_map(|(node, condition)| {
         let jump = roughly(condition.clock_jump_ms?);
         let text = format!("the clock of {node} has jumped {jump} ahead, or {node} was off for that long, so the expiry of history waits");
-        Some(note(ProblemKind::CLOCK, text).on_part(*node, "jump").remedy("if its date is wrong, correct it now"))
+        Some(Problem::ClockJump(MemberPart::new(*node, "jump")).report(text).remedy("if its date is wrong, correct it now"))
     })
 }
 
@@ -68,9 +67,7 @@ pub(crate) fn new_cluster_settings(conditions: &NodeConditions) -> impl Iterator
         let text = format!(
             "{node} still has NEW_CLUSTER=yes, so without its volume it would found an empty cluster"
         );
-        note(ProblemKind::NEW_CLUSTER_SET, text)
-            .on(*node)
-            .remedy("remove that variable, and recreate the container")
+        Problem::NewClusterSet(*node).report(text).remedy("remove that variable, and recreate the container")
     })
 }
 

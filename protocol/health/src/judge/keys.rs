@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::HealthStatus::Degraded;
-use kepler_api::{HealthProblem, ProblemKind};
+use kepler_api::HealthProblem;
 
 use super::NodeReport;
-
-/// The subject of [`KeyRisk::Undecryptable`].
-const MASTER_SECRET: &str = "master-secret";
+use crate::problem::Problem;
 
 /// A threat to the access keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,30 +19,24 @@ pub enum KeyRisk {
 
 impl KeyRisk {
     pub fn problem(self) -> HealthProblem {
-        let problem = |text: &str| HealthProblem::new(ProblemKind::KEYS_AT_RISK, Degraded, text);
         match self {
             Self::EarlierClusterKey => {
-                problem("the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY")
+                Problem::KeysAtRisk.report("the master secret of the access keys is still encrypted with an earlier CLUSTER_KEY")
                     .remedy("keep that key configured until this message disappears, or all access keys stop working")
             }
-            Self::Undecryptable => problem(
+            Self::Undecryptable => Problem::UndecryptableMasterSecret.report(
                 "the master secret of the access keys is encrypted with a CLUSTER_KEY that this node does not have, so \
                  it accepts only the API token",
             )
-            .about(MASTER_SECRET)
             .remedy(
                 "put the old key back on all machines as CLUSTER_KEY=NEW,OLD, or run `kepler key reset` with the API token",
             ),
             Self::UnfinishedReset => {
-                problem("a reset of the keys has not finished, so some old credentials may still work")
+                Problem::KeysAtRisk.report("a reset of the keys has not finished, so some old credentials may still work")
                     .remedy("unless it is running, repeat `kepler key reset` with the API token")
             }
         }
     }
-}
-
-pub(crate) fn prevents_sign_in(problem: &HealthProblem) -> bool {
-    problem.kind == ProblemKind::KEYS_AT_RISK && problem.subject == MASTER_SECRET
 }
 
 /// Why a reset must not give up a master secret that the cluster keys with the fingerprints `tried` do not decrypt.

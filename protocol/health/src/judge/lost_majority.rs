@@ -6,7 +6,8 @@ use kepler_api::{HealthProblem, NodeHealth, Standing};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{ALL_NAMES, listed, names_without_majority, no_majority, verb};
+use super::{ALL_NAMES, listed, names_without_majority, verb};
+use crate::problem::Problem;
 
 /// A majority that only an operator can replace.
 pub(crate) struct LostMajority {
@@ -84,6 +85,8 @@ impl LostMajority {
                 verb(silent.len() as u64, "its disk is", "their disks are")
             ),
         };
-        no_majority(text).remedy(format!("{first} run this on {survivor}: {}", self.command()))
+        Problem::NoRosterMajority
+            .report(text)
+            .remedy(format!("{first} run this on {survivor}: {}", self.command()))
     }
 }

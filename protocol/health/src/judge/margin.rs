@@ -9,13 +9,14 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
-use kepler_api::{Health, HealthProblem, MarginReport, NodeHealth, ProblemKind};
+use kepler_api::HealthStatus::Unavailable;
+use kepler_api::{Health, MarginReport, NodeHealth};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
-use super::{Facts, Findings, count, disks, filling, listed, note, silent_members, verb};
+use super::{Facts, Findings, count, disks, filling, listed, silent_members, verb};
+use crate::problem::Problem;
 
 /// Whether shards exist, or are being made.
 pub(crate) fn is_coded(health: &Health) -> bool {
@@ -92,11 +93,17 @@ impl Members<'_> {
             None => roster.copies_needed(),
         };
         // A member that has just failed took its queue of owed copies along. One that has just returned may lack copies.
-        let is_outdated = |node: &NodeHealth| {
-            node.margin.as_ref().is_some_and(|report| report.absent.iter().ne(&self.down))
-        };
-        if out_of_reach >= fewest_holders || count_up(&is_outdated) > 0 {
+        let reports = self.up.iter().filter_map(|node| node.margin.as_ref());
+        let unnoticed: BTreeSet<NodeId> = reports
+            .flat_map(|report| &report.absent.iter().copied().collect::<BTreeSet<_>>() ^ &self.down)
+            .collect();
+        // An unfit member stays on the ring, so no count will ever be made without it.
+        let is_unfit = |id| facts.conditions.get(id).is_some_and(|condition| condition.fitness.is_unfit());
+        if out_of_reach >= fewest_holders || !unnoticed.iter().all(is_unfit) {
             return None;
+        }
+        if !unnoticed.is_empty() {
+            return Some(0);
         }
         let refuses_copies = |node: &NodeHealth| {
             let condition = facts.conditions.get(&node.node);
@@ -132,10 +139,12 @@ impl Members<'_> {
     /// The margin of the chunks that are stored as shards, of the cluster's scheme or an earlier one.
     fn of_shards(&self, roster: &Roster) -> Option<i64> {
         let surveyed = |node: &&NodeHealth| {
-            let MarginReport { surveyed, absent, .. } = node.margin.as_ref()?;
+            let MarginReport { surveyed, absent, discounted, .. } = node.margin.as_ref()?;
             let down_since = self.down.iter().filter(|id| !absent.contains(id)).count();
+            // The worst stripes do not lose that member again, and the others have a piece more.
+            let is_counted = discounted.iter().any(|id| self.down.contains(id) && !absent.contains(id));
             match surveyed {
-                Some(margin) => Some(i64::from(*margin) - signed(down_since)),
+                Some(margin) => Some(i64::from(*margin) - signed(down_since) + i64::from(is_counted)),
                 // Pieces that it has not surveyed may be of the narrowest scheme.
                 None => node.unconverted.map(|_| 1),
             }
@@ -155,13 +164,10 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
     };
     if margin < 0 && health.missing == 0 {
         let text = format!("chunks have too few reachable shards{cause}");
-        findings.push(
-            HealthProblem::new(ProblemKind::MARGIN, Unavailable, text)
-                .remedy("start the nodes that are down"),
-        );
+        findings.push(Problem::Margin.report_as(Unavailable, text).remedy("start the nodes that are down"));
     } else if margin == 0 {
         let text = format!("the margin is 0{cause}: one more lost disk may make chunks unreadable");
-        findings.push(HealthProblem::new(ProblemKind::MARGIN, AtRisk, text));
+        findings.push(Problem::Margin.report(text));
     }
     if let Some(scheme) = redundancy.scheme() {
         let needed = scheme.width();
@@ -171,14 +177,14 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
                 "{scheme} needs {needed} members and the cluster has {have}, so lost shards are not rebuilt and new \
                  files are stored as copies"
             );
-            let problem = HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, Degraded, text).about("shards");
+            let problem = Problem::TooFewForShards.report(text);
             findings.push(problem.remedy("add nodes, or convert with `kepler cluster redundancy copies`"));
         } else if members.up.len() < needed {
             let text = format!(
                 "{scheme} needs {needed} members that are up: until then new files are stored as copies, and \
                  nothing is converted"
             );
-            findings.push(note(ProblemKind::REBALANCING, text).about("coding"));
+            findings.push(Problem::SuspendedCoding.report(text));
         }
     }
     let full: BTreeSet<NodeId> =
@@ -197,7 +203,7 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
                  rebuilt, and new chunks with such a shard stay copies"
             )
         };
-        findings.push(note(ProblemKind::REBALANCING, text).about("stand-ins"));
+        findings.push(Problem::ShardStandIns.report(text));
     }
     if health.unconverted > 0 {
         let noun = if redundancy.scheme().is_some() { "copy or shard|copies and shards" } else { "shard" };
@@ -205,7 +211,7 @@ fn explain(roster: &Roster, health: &Health, members: &Members<'_>, margin: i64,
         let bytes = ByteSize(health.unconverted_bytes);
         let are = verb(health.unconverted, "is", "are");
         let text = format!("{pieces} ({bytes}) {are} still to be converted to {redundancy}");
-        findings.push(note(ProblemKind::REBALANCING, text).about("converting"));
+        findings.push(Problem::Conversion.report(text));
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::{NodeHealth, ProblemKind};
+use kepler_api::NodeHealth;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
-use super::{Facts, Findings, listed, note};
+use super::{Facts, Findings, listed};
+use crate::problem::Problem;
 
 pub(super) fn report(
     facts: &Facts<'_>,
@@ -36,7 +37,7 @@ fn single_relay(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings
             );
             let remedy =
                 "Make a second member reachable by forwarding its GOSSIP_PORT (UDP) and TRANSFER_PORT (TCP)";
-            findings.push(note(ProblemKind::SINGLE_RELAY, text).on(*relay).remedy(remedy));
+            findings.push(Problem::SingleRelay(*relay).report(text).remedy(remedy));
         }
     }
 }
@@ -68,6 +69,6 @@ fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findi
             "{node} stays a member while it is away, so that any two of the three are a majority. Until it \
              returns, writes with durability=all are refused, and some cleanup waits"
         );
-        findings.push(note(ProblemKind::MEMBER_KEPT, text).on(node).remedy(advice));
+        findings.push(Problem::MemberKept(node).report(text).remedy(advice));
     }
 }

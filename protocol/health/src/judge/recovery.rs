@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{Adopted, DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_api::{Adopted, DiskState, DiskStatus, HealthStatus, NodeHealth};
 use kepler_types::node_id::NodeId;
 
 use super::lost_majority::LostMajority;
-use super::{Facts, Findings, NodeCondition, count, listed, note};
+use super::{Facts, Findings, NodeCondition, count, listed};
+use crate::problem::{MemberPart, Problem};
 use kepler_chunks::unclaimed;
 
 pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
@@ -20,8 +21,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Fin
             "garbage collection of older chunks waits on {}, because the last check could not read the manifest of a file",
             listed(&blocked)
         );
-        let problem =
-            HealthProblem::new(ProblemKind::CLEANUP_WAITING, HealthStatus::Degraded, text).about("manifests");
+        let problem = Problem::UnreadableManifests.report(text);
         findings.push(problem.remedy("`kepler verify --all` lists the damaged files"));
     }
 }
@@ -41,14 +41,14 @@ fn restores(facts: &Facts<'_>, findings: &mut Findings) {
                 "Restart {node}, which merges the database copies of that disk. If that fails, its log says why, and `kepler-node export` reads the \
                  files from that disk"
             );
-            let problem = HealthProblem::new(ProblemKind::NEWER_DATABASE_COPY, HealthStatus::Degraded, text);
-            findings.push(problem.on(*node).remedy(remedy));
+            let problem = Problem::NewerDatabaseCopy(*node).report(text);
+            findings.push(problem.remedy(remedy));
         }
         if let Some(why) = &condition.restore_check_failure {
             let text = format!("{node} cannot check whether its database lacks later files: {why}");
             let remedy = format!("Check its disks. Move a damaged copy off its disk, and restart {node}");
-            let problem = HealthProblem::new(ProblemKind::DATABASE_COPY, HealthStatus::Degraded, text);
-            findings.push(problem.on(*node).remedy(remedy));
+            let problem = Problem::UnreadableDatabaseCopy(*node).report(text);
+            findings.push(problem.remedy(remedy));
         }
         let Some(restore) = condition.restore else { continue };
         let text = match restore.merged_until {
@@ -62,8 +62,8 @@ fn restores(facts: &Facts<'_>, findings: &mut Findings) {
         };
         let remedy = "What is left of them is kept. Save it with `kepler-node export --unnamed`, or restore them from a \
                       backup: see \"Machines were restored\" in docs/guide/RECOVERY.md";
-        let problem = HealthProblem::new(ProblemKind::DATABASE_RESTORED, HealthStatus::Degraded, text);
-        findings.push(problem.on(*node).remedy(remedy));
+        let problem = Problem::DatabaseRestored(*node).report(text);
+        findings.push(problem.remedy(remedy));
     }
 }
 
@@ -75,20 +75,20 @@ pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bo
         let status = if disk.state == DiskState::Full { HealthStatus::Ok } else { HealthStatus::Degraded };
         let text =
             format!("{node} could not copy its database to {path}, and tries again within an hour: {why}");
-        findings.push(HealthProblem::new(ProblemKind::DATABASE_COPY, status, text).on_part(node, path));
+        findings.push(Problem::FailedDatabaseCopy(MemberPart::new(node, path)).report_as(status, text));
     }
+    let problem = Problem::AdoptedDisk(MemberPart::new(node, path));
     let adopted = match &disk.adopted {
         None => return,
         Some(Adopted { failure: Some(why), .. }) => {
             let text = format!(
                 "{node} could not take over all chunks of the adopted disk {path}, and keeps trying: {why}"
             );
-            HealthProblem::new(ProblemKind::ADOPTED_DISK, HealthStatus::Degraded, text)
+            problem.report_as(HealthStatus::Degraded, text)
         }
-        Some(Adopted { complete: false, .. }) => note(
-            ProblemKind::ADOPTED_DISK,
-            format!("{node} is taking over the chunks of the adopted disk {path}"),
-        ),
+        Some(Adopted { complete: false, .. }) => {
+            problem.report(format!("{node} is taking over the chunks of the adopted disk {path}"))
+        }
         Some(Adopted { bytes, .. }) => {
             let advice = match chunks_are_missing {
                 true => "keep that folder while chunks are missing",
@@ -97,10 +97,10 @@ pub(super) fn safeguards(node: NodeId, disk: &DiskStatus, chunks_are_missing: bo
                 }
             };
             let text = format!("{node} keeps {} of a lost member in {path}/adopted", ByteSize(*bytes));
-            note(ProblemKind::ADOPTED_DISK, text).remedy(advice)
+            problem.report(text).remedy(advice)
         }
     };
-    findings.push(adopted.on_part(node, path));
+    findings.push(adopted);
 }
 
 fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
@@ -112,8 +112,7 @@ fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Find
     match plan.refusal {
         // These chunks are probably files that the owner still wants, so a release is not mentioned.
         _ if is_restored && plan.chunks > 0 => {
-            findings
-                .push(note(ProblemKind::UNCLAIMED_CHUNKS, format!("{amount} that no file names are kept")));
+            findings.push(Problem::UnclaimedChunks.report(format!("{amount} that no file names are kept")));
         }
         _ if is_restored => {}
         None if plan.chunks > 0 => {
@@ -122,7 +121,7 @@ fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Find
                  a database"
             );
             let remedy = "Once you no longer need them, free the space with: kepler cluster release";
-            findings.push(note(ProblemKind::UNCLAIMED_CHUNKS, text).remedy(remedy));
+            findings.push(Problem::UnclaimedChunks.report(text).remedy(remedy));
         }
         Some(why) if plan.chunks > 0 || is_counting => {
             let so_far = if plan.chunks > 0 { format!(" ({amount} so far)") } else { String::new() };
@@ -130,7 +129,7 @@ fn unclaimed_chunks(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Find
                 "chunks that no file names are kept{so_far}, because files may have been lost with a database. They \
                  cannot be released while {why}"
             );
-            findings.push(note(ProblemKind::UNCLAIMED_CHUNKS, text));
+            findings.push(Problem::UnclaimedChunks.report(text));
         }
         _ => {}
     }

@@ -4,11 +4,10 @@
 
 use std::time::Duration;
 
+use crate::problem::Problem;
 use kepler_api::{Health, NodeHealth};
 use kepler_types::time::Instant;
 use kepler_types::view::View;
-
-use super::fitness;
 
 /// The pings have a verdict by then, even if only large packets are lost.
 const RESOLVED_WITHIN: Duration = Duration::from_secs(90);
@@ -36,7 +35,7 @@ fn may_be_cut_off(health: &Health, view: &View) -> bool {
         is_running && !node.clock_unset && !view.fitness(&node.node).blames_disk()
     };
     let half = health.nodes.len() / 2;
-    !fitness::reports_isolation(health)
+    !Problem::Isolation.is_in(health)
         && health.nodes.iter().filter(|node| node.answered).count() <= half
         && health.nodes.iter().filter(|node| should_answer(node)).count() > half
 }

@@ -5,6 +5,8 @@ mod problems;
 mod recovery;
 mod summary;
 
+use kepler_api::HealthStatus::{AtRisk, Degraded};
+use kepler_api::{HealthStatus, ProblemKind};
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::identity::{ClusterId, DatabaseId};
 
@@ -82,6 +84,7 @@ fn health_with(
             undecodable: &[],
             conditions,
             keeps_history: false,
+            joint_roster: None,
         },
         nodes,
     )
@@ -326,6 +329,7 @@ fn too_few_members_for_the_copies_asked_for_is_said() {
         undecodable: &[],
         conditions: &NodeConditions::new(),
         keeps_history: false,
+        joint_roster: None,
     };
     assert_eq!(judge(facts, nodes).status, HealthStatus::Ok, "one copy was asked for");
 }
@@ -347,6 +351,7 @@ fn that_a_leave_takes_copies_along_is_said_while_it_lasts() {
                 undecodable: &[],
                 conditions: &NodeConditions::new(),
                 keeps_history: false,
+                joint_roster: None,
             },
             nodes,
         );
@@ -370,6 +375,7 @@ fn a_member_that_is_alive_and_silent_counts_as_down() {
         undecodable: &[],
         conditions: &NodeConditions::new(),
         keeps_history: false,
+        joint_roster: None,
     };
     let health = judge(facts, nodes);
     assert_eq!(health.status, HealthStatus::Unavailable, "{health:?}");
@@ -398,6 +404,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
                 undecodable: &[],
                 conditions: &NodeConditions::new(),
                 keeps_history: false,
+                joint_roster: None,
             };
             judge(facts, nodes.clone())
         };
@@ -417,6 +424,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
             undecodable: &[],
             conditions: &NodeConditions::new(),
             keeps_history: false,
+            joint_roster: None,
         };
         assert_eq!(
             judge(facts, nodes).status,
@@ -437,6 +445,7 @@ fn who_is_not_admitted_cannot_say_more_than_that() {
         undecodable: &[],
         conditions: &NodeConditions::new(),
         keeps_history: false,
+        joint_roster: None,
     };
     let health = judge(facts, vec![NodeHealth::idle(id("a"))]);
     assert_eq!(health.status, HealthStatus::Unavailable);
@@ -489,6 +498,7 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
         undecodable: &[],
         conditions: &NodeConditions::new(),
         keeps_history: false,
+        joint_roster: None,
     };
     assert!(judge(facts, vec![]).reasons.iter().any(|reason| reason.contains("an earlier CLUSTER_KEY")));
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
 use kepler_api::HealthStatus::Degraded;
-use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth};
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, listed, note, verb};
+use super::{Facts, Findings, count, listed, verb};
+use crate::problem::Problem;
 
 /// Queued copies younger than this are normal after a write, and do not degrade the status.
 pub(crate) const OWED_FOR_LONG_SECS: u64 = 60;
@@ -41,7 +42,7 @@ fn queue(health: &Health) -> Option<HealthProblem> {
     let oldest = health.queue_oldest_secs.unwrap_or(0);
     let severity = if oldest >= OWED_FOR_LONG_SECS { Degraded } else { HealthStatus::Ok };
     let text = format!("{copies_are} queued for other nodes, the oldest for {oldest} s");
-    Some(HealthProblem::new(ProblemKind::COPIES_QUEUED, severity, text))
+    Some(Problem::CopiesQueued.report_as(severity, text))
 }
 
 fn comparing(nodes: &[NodeHealth]) -> Option<HealthProblem> {
@@ -56,7 +57,7 @@ fn comparing(nodes: &[NodeHealth]) -> Option<HealthProblem> {
         verb(comparing.len() as u64, "has", "have"),
         longest.map_or_else(|| "yet".to_owned(), |secs| format!("for {secs} s")),
     );
-    Some(HealthProblem::new(ProblemKind::COMPARING, Degraded, text))
+    Some(Problem::Comparing.report(text))
 }
 
 fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
@@ -66,7 +67,7 @@ fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
     }
     let text =
         format!("garbage collection is suspended on {} while too many members are dead", listed(&suspended));
-    let problem = HealthProblem::new(ProblemKind::CLEANUP_WAITING, Degraded, text).about("chunks");
+    let problem = Problem::SuspendedCollection.report(text);
     Some(problem.remedy("it resumes once they are back or forgotten"))
 }
 
@@ -88,24 +89,20 @@ fn repair_without_room(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health)
         "Start {}, or add space. If a machine is lost for good, add its replacement and run `kepler cluster forget`",
         listed(&absent)
     );
-    Some(HealthProblem::new(ProblemKind::UNDER_REPLICATED, Degraded, text).about("room").remedy(remedy))
+    Some(Problem::RepairOutOfRoom.report(text).remedy(remedy))
 }
 
 fn paused_repair(node: &NodeHealth) -> Option<HealthProblem> {
     node.paused.then(|| {
         let text = format!("repair is paused on {}", node.node);
-        HealthProblem::new(ProblemKind::REPAIR_PAUSED, Degraded, text)
-            .on(node.node)
-            .remedy("kepler repair --resume --all")
+        Problem::RepairPaused(node.node).report(text).remedy("kepler repair --resume --all")
     })
 }
 
 fn paused_scrub(node: &NodeHealth) -> Option<HealthProblem> {
     node.scrub.paused.then(|| {
         let text = format!("scrubbing is paused on {}", node.node);
-        HealthProblem::new(ProblemKind::SCRUB_PAUSED, Degraded, text)
-            .on(node.node)
-            .remedy("kepler scrub --resume --all")
+        Problem::ScrubPaused(node.node).report(text).remedy("kepler scrub --resume --all")
     })
 }
 
@@ -128,12 +125,12 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
     if facts.roster.is_some_and(|roster| roster.is_witness(&id)) {
         let text = format!("{state}, so that witness cannot stand in for another member any more");
         let remedy = "Start the members that are off, and give room to those that are full. The witness then hands its chunks over";
-        return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
+        return Some(Problem::Full(id).report(text).remedy(remedy));
     }
     if facts.roster.is_some_and(|roster| roster.sole_holder_among_several() == Some(id)) {
         let text = format!("{state}, and the other members store nothing until a redundancy is chosen");
         let remedy = "choose one with `kepler cluster redundancy`";
-        return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
+        return Some(Problem::Full(id).report(text).remedy(remedy));
     }
     let absent = nodes_where(nodes, |node| !node.answered);
     let first = if absent.is_empty() {
@@ -150,19 +147,19 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
     let remedy = format!(
         "{first}{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS{better}"
     );
-    Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy))
+    Some(Problem::Full(id).report(text).remedy(remedy))
 }
 
 fn failing_writes(facts: &Facts<'_>, node: NodeId) -> Option<HealthProblem> {
     let cause = facts.conditions.get(&node)?.write_failure.as_ref()?;
     let text = format!("{node} cannot write to its disk");
-    let problem = HealthProblem::new(ProblemKind::WRITES_FAILING, Degraded, text).on(node).caused_by(cause);
+    let problem = Problem::WritesFailing(node).report(text).caused_by(cause);
     Some(problem.remedy("Check that its folders are writable, and that `df -i` shows free inodes"))
 }
 
 fn slow_disk(node: &NodeHealth) -> Option<HealthProblem> {
     let text = format!("the disk of {} is slow: a commit takes {} ms", node.node, node.slow_commit_ms?);
-    let problem = HealthProblem::new(ProblemKind::SLOW_DISK, Degraded, text).on(node.node);
+    let problem = Problem::SlowDisk(node.node).report(text);
     Some(problem.remedy("Check the disk and what else uses it"))
 }
 
@@ -179,12 +176,12 @@ fn lagging(nodes: &[NodeHealth]) -> impl Iterator<Item = HealthProblem> {
                 "copies from {writers} to {late} are slow, so quorum writes through {writers} do not wait for them"
             );
             let remedy = format!("Check the link between {writers} and {late}, and the disk of {late}");
-            return note(ProblemKind::LAGGING, text).on(late).remedy(remedy);
+            return Problem::Lagging(late).report(text).remedy(remedy);
         }
         let text = format!(
             "{late} is slow to store its copies, so quorum writes through {writers} do not wait for it"
         );
-        note(ProblemKind::LAGGING, text).on(late).remedy("Check its link and disk")
+        Problem::Lagging(late).report(text).remedy("Check its link and disk")
     })
 }
 
@@ -197,20 +194,17 @@ fn moving(health: &Health) -> Option<HealthProblem> {
     // The size of a shard that is being made is not known.
     let bytes =
         if health.moving_bytes > 0 { format!(" ({})", ByteSize(health.moving_bytes)) } else { String::new() };
-    Some(
-        note(ProblemKind::REBALANCING, format!("{chunks}{bytes} {are} moving to new owners")).about("moving"),
-    )
+    Some(Problem::MovingChunks.report(format!("{chunks}{bytes} {are} moving to new owners")))
 }
 
-/// A note, because repair replaces the chunks, and a chunk that it cannot replace is a problem of its own.
 fn corruption(node: &NodeHealth) -> Option<HealthProblem> {
     if node.scrub.bad == 0 {
         return None;
     }
     let text = format!("the last scrub of {} found {} corrupt", node.node, count(node.scrub.bad, "chunk"));
     Some(
-        note(ProblemKind::CORRUPTION, text)
-            .on(node.node)
+        Problem::Corruption(node.node)
+            .report(text)
             .remedy("they are refetched if another node or a backup has them; check that disk"),
     )
 }

@@ -16,7 +16,8 @@ use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
 use crate::judge::margin::is_coded;
 use crate::judge::work::OWED_FOR_LONG_SECS;
-use crate::judge::{filling, roughly, verb};
+use crate::judge::{roughly, verb};
+use crate::problem::Problem;
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
     let mut answer = match facts.roster {
@@ -116,7 +117,7 @@ fn out_of_reach(roster: &Roster, machines: &Machines, health: &Health) -> Option
         (Unavailable, Bad, format!("Some files cannot be read {while_away}."))
     } else if holders.len() > roster.tolerates() {
         (Unknown, Bad, format!("Some files may be unreadable {while_away}."))
-    } else if !holders.is_empty() && filling::has_unverified(health) {
+    } else if !holders.is_empty() && Problem::UnverifiedFilling.is_in(health) {
         let cause = "the running machines may not have received them yet";
         (Unknown, Warn, format!("Some files may be unreadable {while_away}: {cause}."))
     } else if holders.len() >= roster.copies_needed() {

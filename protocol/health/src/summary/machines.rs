@@ -11,7 +11,8 @@ use kepler_types::view::State;
 use super::SummaryFacts;
 use crate::judge::disks::is_missing;
 use crate::judge::lost_majority::LostMajority;
-use crate::judge::{fitness, successors, verb};
+use crate::judge::{successors, verb};
+use crate::problem::Problem;
 
 /// A sentence counts more machines than these, so that it fits into an alert.
 pub(super) const MOST_NAMED: usize = 2;
@@ -71,7 +72,7 @@ impl Machines {
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
             restored,
             lost_majority,
-            is_isolated: fitness::reports_isolation(health),
+            is_isolated: Problem::Isolation.is_in(health),
         }
     }
 
@@ -102,9 +103,9 @@ impl Machines {
     pub fn reword_absences(&self, health: &mut Health) {
         for (problem, reason) in health.problems.iter_mut().zip(&mut health.reasons) {
             let is_its_clean_stop = |machine: &MachinePresence| {
-                machine.state == MachineState::SwitchedOff && problem.node == Some(machine.id)
+                machine.state == MachineState::SwitchedOff && Problem::MemberAway(machine.id).is(problem)
             };
-            if problem.kind == ProblemKind::MEMBER_AWAY && self.all.iter().any(is_its_clean_stop) {
+            if self.all.iter().any(is_its_clean_stop) {
                 problem.text = format!("{} is switched off", problem.subject);
                 *reason = problem.reason();
             }
@@ -162,10 +163,7 @@ fn is_ready(facts: &SummaryFacts<'_>, node: &NodeHealth) -> bool {
 /// Whether a machine gossips, and health explains its silence by slowness or by a link.
 fn is_excused(facts: &SummaryFacts<'_>, health: &Health, node: &NodeHealth) -> bool {
     let id = node.node;
-    let is_blamed = health
-        .problems
-        .iter()
-        .any(|problem| problem.kind == ProblemKind::MEMBER_AWAY && problem.node == Some(id));
+    let is_blamed = Problem::MemberAway(id).is_in(health);
     state_in_gossip(facts, node).is_some_and(State::is_running)
         && !(is_blamed && facts.view.fitness(&id).is_fit())
 }

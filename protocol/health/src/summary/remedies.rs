@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use bytesize::ByteSize;
-use kepler_api::{Advice, Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy};
+use kepler_api::{Advice, Health, MachinePresence, MachineState, Remedy};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
 use super::{SummaryFacts, ailments, files, room};
 use crate::judge::lost_majority::LostMajority;
+use crate::problem::{Problem, check_backup, check_disks, needs_attention};
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
     let mut remedies = ailments::remedies(facts, machines);
@@ -20,8 +21,8 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
     }
     remedies.extend(for_room(facts, machines, health));
     remedies.extend(facts.failed_backups.iter().map(|name| check_backup(name)));
-    remedies
-        .extend(health.problems.iter().filter(|problem| problem.needs_attention()).filter_map(for_problem));
+    let problems = health.problems.iter().filter(|problem| needs_attention(problem)).filter_map(Problem::of);
+    remedies.extend(problems.filter_map(|problem| problem.meaning().remedy));
     if let Some((behind, _)) = files::machines_behind(machines, health) {
         remedies.extend(behind.into_iter().map(for_backlog));
     }
@@ -42,6 +43,10 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
         let text = "Add an alert, to hear of problems by e-mail or on your phone.";
         remedies.push(Remedy::new("add-alert", text).command("kepler alert add --help"));
     }
+    remedies.extend(facts.failed_alert_tests.iter().map(|id| {
+        let text = format!("The test of the alert {id} failed. Test it again, or replace it.");
+        Remedy::new("check-alert", text).about(id).command(format!("kepler alert test {id}"))
+    }));
     let mut listed = BTreeSet::new();
     remedies.retain(|remedy| listed.insert((remedy.action.clone(), remedy.subject.clone())));
     remedies
@@ -101,61 +106,6 @@ fn for_room(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> O
     let grow = if is_capped { "Raise the setting CAPACITY" } else { "Add a disk" };
     let text = format!("{grow}, or delete files and empty the trash. Their room returns after a delay.");
     Some(Remedy::new("free-room", text))
-}
-
-fn check_disks(node: NodeId, text: String) -> Remedy {
-    Remedy::new("check-disks", text)
-        .about(node.as_str())
-        .command(format!("kepler disk list --machine {node}"))
-}
-
-fn check_backup(name: &str) -> Remedy {
-    Remedy::new("check-backup", format!("Look at the backup {name}."))
-        .about(name)
-        .command("kepler backup status")
-}
-
-fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
-    use ProblemKind as Kind;
-    let is = |kinds: &[Kind]| kinds.contains(&problem.kind);
-    let subject = &problem.subject;
-    let remedy = if is(&[Kind::REPAIR_PAUSED]) {
-        Remedy::new("resume-repair", "Resume the repair.").command("kepler repair --resume --all")
-    } else if is(&[Kind::SCRUB_PAUSED]) {
-        Remedy::new("resume-scrub", "Resume the check of the disks.").command("kepler scrub --resume --all")
-    } else if is(&[Kind::WRITES_FAILING]) {
-        let node = problem.node?;
-        let text = format!("Make the disk of {node} writable: it may be read-only, or hold too many files.");
-        Remedy::new("fix-writes", text).about(node.as_str())
-    } else if is(&[Kind::DISK, Kind::SLOW_DISK, Kind::CORRUPTION, Kind::CHUNKS_UNREADABLE]) {
-        let node = problem.node?;
-        check_disks(node, format!("Check the disks of {node}."))
-    } else if is(&[Kind::NEWER_DATABASE_COPY]) {
-        let text =
-            format!("Restart KeplerFS on {subject}, to bring back the files that its data disk lists.");
-        Remedy::new("restart-machine", text).about(subject)
-    } else if is(&[Kind::DATABASE_RESTORED]) {
-        let text =
-            format!("Save the files without names from the disks of {subject}, or get them from a backup.");
-        Remedy::new("export-unnamed", text).about(subject).command("kepler-node export --help")
-    } else if is(&[Kind::BROKEN_LINK]) {
-        let (one, other) = subject.split_once(':')?;
-        Remedy::new("check-network", format!("Check the network between {one} and {other}.")).about(subject)
-    } else if is(&[Kind::BACKUP_LATE]) && !subject.is_empty() {
-        let remedy = Remedy::new("run-backup", format!("Run the backup {subject}."));
-        remedy.about(subject).command(format!("kepler backup run {subject}"))
-    } else if is(&[Kind::BACKUP_DAMAGED, Kind::BACKUP_UNPRUNED]) {
-        check_backup(subject)
-    } else if is(&[Kind::ALERT_FAILING]) {
-        Remedy::new("check-alert", "Test the alerts.").command("kepler alert test")
-    } else if is(&[Kind::CERTIFICATE, Kind::DYNAMIC_DNS]) {
-        Remedy::new("check-https", "Check the settings of https.").command("kepler https status")
-    } else if is(&[Kind::TASK]) {
-        Remedy::new("check-tasks", "Look at the background tasks.").command("kepler tasks")
-    } else {
-        return None;
-    };
-    Some(remedy)
 }
 
 /// An owner who has set the copies to the number of machines is not asked for another machine.

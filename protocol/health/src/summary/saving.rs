@@ -9,7 +9,8 @@ use kepler_types::node_id::NodeId;
 
 use super::machines::{Machines, named};
 use super::{SummaryFacts, ailments};
-use crate::judge::{ALL_NAMES, hosts, keys, names_without_majority};
+use crate::judge::{ALL_NAMES, hosts, unwritable_names};
+use crate::problem::Problem;
 use kepler_chunks::quorum;
 
 /// A mount shows less room than this as none.
@@ -50,9 +51,11 @@ fn verdict(
     health: &Health,
 ) -> (SavingState, &'static str) {
     let members: BTreeSet<NodeId> = roster.members.keys().copied().collect();
-    let blocked_by_absence = names_without_majority(roster, &machines.missing);
+    let blocked_without =
+        |voteless: &BTreeSet<NodeId>| unwritable_names(roster, facts.joint_roster, voteless);
+    let blocked_by_absence = blocked_without(&machines.missing);
     let not_voting = &members - &machines.voting;
-    let blocked = names_without_majority(roster, &not_voting);
+    let blocked = blocked_without(&not_voting);
 
     let needed = quorum::Config::of(Durability::Quorum, roster, facts.view).needed();
     let holders = roster.sole_holder().map_or(members, |holder| [holder].into());
@@ -64,12 +67,12 @@ fn verdict(
         health.nodes.iter().filter(|node| writable.contains(&node.node) && node.room_left != Some(0));
     let full_databases = &machines.with_full_database;
     let needs_full_database = full_databases.contains(&facts.me)
-        || names_without_majority(roster, &(&not_voting | full_databases)) > blocked
+        || blocked_without(&(&not_voting | full_databases)) > blocked
         || (&with_room - full_databases).len() < needed;
     let is_on_ring = |node: &&NodeId| facts.view.member(node).is_some_and(|it| it.state.is_on_ring());
 
     if !machines.restored.is_empty()
-        && names_without_majority(roster, &(&machines.restored | &machines.missing)) >= ALL_NAMES
+        && blocked_without(&(&machines.restored | &machines.missing)) >= ALL_NAMES
     {
         (Stopped, "Saving does not work.")
     } else if blocked_by_absence >= ALL_NAMES || present.len() < needed {
@@ -78,7 +81,7 @@ fn verdict(
         (Stopped, "Saving does not work.")
     } else if with_any_room.count() < needed {
         (Stopped, "Saving does not work, because there is no room.")
-    } else if health.problems.iter().any(keys::prevents_sign_in) {
+    } else if Problem::UndecryptableMasterSecret.is_in(health) {
         (Limited, "Nobody can sign in, because the cluster key was overwritten. Saving needs the API token.")
     } else if with_room.len() < needed {
         (Limited, "Only very small files can be saved, because there is almost no room.")

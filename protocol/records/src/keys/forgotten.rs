@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::{HealthProblem, HealthStatus, ProblemKind};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record};
 use minicbor::{Decode, Encode};
@@ -30,21 +29,6 @@ impl ForgottenMachine {
     /// Whether a reset locks it out while the members accept the secrets with these fingerprints.
     pub fn is_locked_out_with(&self, in_use: &BTreeSet<u32>) -> bool {
         self.secrets.is_disjoint(in_use)
-    }
-
-    pub fn problem(&self, node: NodeId) -> Option<HealthProblem> {
-        if !self.has_outlasted_reset {
-            return None;
-        }
-        let text = format!(
-            "the forgotten machine {node} is not locked out, because the keys were reset before both CLUSTER_KEY and \
-             API_TOKEN were replaced"
-        );
-        let remedy = format!(
-            "run `sudo kepler cluster lock-out {node} --forgotten`, or rotate both and reset the keys again"
-        );
-        let problem = HealthProblem::new(ProblemKind::LOCK_OUT_UNFINISHED, HealthStatus::Degraded, text);
-        Some(problem.about(node.as_str()).remedy(remedy))
     }
 }
 

@@ -2,7 +2,6 @@
 <script lang="ts">
 	import type { HealthProblem } from '$lib/api';
 	import { dateTime, duration } from '$lib/format/format';
-	import { placeOfProblem } from '$lib/format/guide-places';
 	import { HEALTH_STYLES } from '$lib/format/health';
 	import { live } from '$lib/state/live.svelte';
 	import GuideLink from '../GuideLink.svelte';
@@ -25,7 +24,7 @@
 			{/if}
 			<div class="break">
 				<p><NodeText {text} /></p>
-				{#if remedy}<p><strong>What to do:</strong> <NodeText text={remedy} /> <GuideLink {...placeOfProblem(kind)} /></p>{/if}
+				{#if remedy}<p><strong>What to do:</strong> <NodeText text={remedy} /> <GuideLink problem={kind} /></p>{/if}
 				{#if severity !== 'ok'}<p class="hint">Since <time datetime={since}>{dateTime(since)}</time> ({age(since)})</p>{/if}
 			</div>
 		</li>

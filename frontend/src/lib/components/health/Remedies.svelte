@@ -1,7 +1,7 @@
 <!-- The summary's remedies, each with a button if the UI can do it. -->
 <script lang="ts">
 	import { goto } from '$app/navigation';
-	import { placeOfRemedy } from '$lib/format/guide-places';
+	import { placeOfRemedy } from '$lib/format/remedy-places';
 	import { live } from '$lib/state/live.svelte';
 	import { buttonFor, type RemedyButton } from '$lib/state/remedies';
 	import { toasts } from '$lib/state/toasts.svelte';

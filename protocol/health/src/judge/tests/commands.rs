@@ -31,6 +31,7 @@ fn a_leave_is_a_problem_only_while_something_holds_it_up() {
             undecodable: &[],
             conditions: &NodeConditions::new(),
             keeps_history: false,
+            joint_roster: None,
         };
         waiting_commands(&judge(facts, nodes)).concat()
     };

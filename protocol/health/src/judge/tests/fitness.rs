@@ -58,6 +58,7 @@ impl Home {
             undecodable: &[],
             conditions: &conditions,
             keeps_history: false,
+            joint_roster: None,
         };
         let health = judge(facts, nodes);
         let facts = SummaryFacts {
@@ -73,7 +74,9 @@ impl Home {
             room_advice: None,
             last_backup: None,
             failed_backups: &[],
+            failed_alert_tests: &[],
             after_reset: None,
+            joint_roster: None,
         };
         summarize(facts, health)
     }

@@ -49,6 +49,17 @@ fn a_survey_counts_the_members_that_went_down_after_it_and_no_others() {
 }
 
 #[test]
+fn a_member_that_a_survey_has_left_out_is_not_subtracted_again() {
+    let with = |discounted: &[NodeId]| {
+        coded("2+1", 3, &[2], |_, report| {
+            (report.surveyed, report.absent, report.discounted) = (Some(0), Vec::new(), discounted.to_vec());
+        })
+    };
+    assert_eq!(with(&[]).status, Unavailable);
+    assert_eq!(with(&[id("n2")]).status, AtRisk);
+}
+
+#[test]
 fn repair_restores_the_margin_once_all_members_have_replaced_the_dead_one() {
     let with = |surveyed, doubter: &str| {
         coded("2+1", 4, &[3], |node, report| {

@@ -51,7 +51,9 @@ fn report_with(
         room_advice: None,
         last_backup: Some(FIVE_MINUTES_AGO),
         failed_backups: &failed_backups,
+        failed_alert_tests: &[],
         after_reset: None,
+        joint_roster: None,
     };
     change(&mut facts);
     summarize(facts, health)
@@ -436,4 +438,24 @@ fn saving_is_limited_only_by_a_master_secret_that_cannot_be_decrypted() {
     };
     assert_eq!(saving_with(KeyRisk::Undecryptable), SavingState::Limited);
     assert_eq!(saving_with(KeyRisk::EarlierClusterKey), SavingState::Works);
+}
+
+#[test]
+fn saving_is_limited_while_the_previous_roster_lacks_a_majority_for_some_names() {
+    let present = roster(4, 3);
+    let previous: &Roster = Box::leak(Box::new(roster(5, 3)));
+    let saving = |joint_roster| {
+        let health = health_of(&present, &[2], |_, _| ());
+        report_with(&present, health, 1 << 30, |facts| facts.joint_roster = joint_roster).summary.saving.state
+    };
+    assert_eq!(saving(None), kepler_api::SavingState::Works);
+    assert_eq!(saving(Some(previous)), kepler_api::SavingState::Limited);
+}
+
+#[test]
+fn an_alert_whose_test_failed_is_to_be_checked() {
+    let failed: &[String] = vec!["1a".to_owned()].leak();
+    let health = Health { alerts: Some(1), ..health(3, &[], |_, _| ()) };
+    let report = report_with(&roster(3, 3), health, 1 << 30, |facts| facts.failed_alert_tests = failed);
+    assert_eq!(actions(&report), ["check-alert"]);
 }
