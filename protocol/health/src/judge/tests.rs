@@ -5,7 +5,6 @@ mod problems;
 mod recovery;
 mod summary;
 
-use kepler_api::HealthStatus::{AtRisk, Degraded};
 use kepler_api::{HealthStatus, ProblemKind};
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::identity::{ClusterId, DatabaseId};
@@ -576,6 +575,7 @@ fn a_member_whose_absence_stops_the_sweep_of_history_is_reported() {
             vec![NodeHealth::idle(id("n0")), NodeHealth::idle(id("n1")), NodeHealth::silent(id("n2"))];
         let facts = Facts {
             roster: Some(&roster),
+            joint_roster: None,
             states: &states,
             successors: &NOBODY,
             standing: Ok(()),
