@@ -35,7 +35,7 @@ use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
 use kepler_types::shard::Redundancy;
-use kepler_types::view::View;
+use kepler_types::view::{Member, State, View};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
 use tracing::debug;
 
@@ -165,6 +165,11 @@ impl RosterStatus {
     /// The roster, once there is one.
     pub const fn roster(&self) -> Option<&Arc<Roster>> {
         self.roster.as_ref()
+    }
+
+    /// See [`Roster::shown_state`].
+    pub fn shown_state(&self, view: &View, member: &Member) -> State {
+        self.roster.as_ref().map_or_else(|| view.state_in_gossip(member), |it| it.shown_state(view, member))
     }
 
     /// The ring of chunks over all members of the roster.

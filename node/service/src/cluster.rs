@@ -112,7 +112,11 @@ impl ClusterServices {
         let rounds = Arc::new(LockOutRounds::new(storage.past.clone(), keys.secrets.clone()));
         let cluster = Arc::new(Cluster::new(storage, people, rounds.clone()));
         let https = Arc::new(Https::new(storage, keys.secrets.clone()));
-        let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
+        let address = Arc::new(ClusterAddress::new(
+            storage.handles.clone(),
+            https.served.clone(),
+            storage.member_clocks.clone(),
+        ));
         let handles = storage.handles.clone();
         Self {
             lock_out: Arc::new(LockOutCoordinator {
@@ -286,7 +290,7 @@ impl Cluster {
             let heard = heard.get(&member.id).copied().unwrap_or_default();
             api::MemberInfo {
                 id: member.id,
-                status: view.state_in_gossip(member),
+                status: roster_status.shown_state(&view, member),
                 incarnation: member.incarnation,
                 addr: member.metadata.addr.to_string(),
                 gossip_port: member.metadata.gossip_port,

@@ -35,6 +35,7 @@ pub struct Services {
     pub(crate) writer: Arc<storage::Writer>,
     pub(crate) chains: Arc<storage::chains::Chains>,
     pub(crate) members: Arc<storage::Members>,
+    member_clocks: Arc<storage::MemberClocks>,
     recent: Arc<storage::recent::RecentActivity>,
     pub keys: Arc<people::keys::KeyLayers>,
     /// The state of each device's two-way sync.
@@ -115,6 +116,7 @@ impl Services {
             writer: storage.writer,
             chains: storage.chains,
             members: storage.members,
+            member_clocks: storage.member_clocks,
             recent: storage.recent,
             keys: people.keys,
             syncs: people.syncs,

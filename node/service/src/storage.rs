@@ -10,7 +10,7 @@
 //! | `folder_moves` | the old names of folders, under which history has their files |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
 //! | `members`, `responder` | asking other members about themselves; answering their questions |
-//! | `clock_watch` | whether this node believes its wall clock |
+//! | `clock_watch`, `member_clocks` | whether this node believes its wall clock; whether the other members agree with it |
 //! | `disks` | listing and changing the disks of any member |
 //! | `change_log`, `recent` | this node's log of changes and its last hour of measurements, which members ask for |
 //! | `inspection`, `recoder` | finding the copies and shards of chunks; the vote on a new redundancy |
@@ -25,6 +25,7 @@ pub(crate) mod disks;
 pub(crate) mod folder_moves;
 pub(crate) mod inspection;
 pub(crate) mod leases;
+pub(crate) mod member_clocks;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod past_versions;
@@ -55,6 +56,7 @@ pub use self::discards::Discards;
 pub use self::disks::MemberDisks;
 pub(crate) use self::folder_moves::FolderMoveLog;
 use self::leases::Leases;
+pub(crate) use self::member_clocks::MemberClocks;
 pub(crate) use self::members::Members;
 pub use self::names::Freshness;
 pub(crate) use self::names::Names;
@@ -94,6 +96,7 @@ pub struct Storage {
     pub disks: Arc<MemberDisks>,
     pub(crate) change_log: ChangeLog,
     pub(crate) expiry_clock: Arc<ClockWatch>,
+    pub(crate) member_clocks: Arc<MemberClocks>,
     pub recent: Arc<RecentActivity>,
 }
 
@@ -129,6 +132,7 @@ impl Storage {
         );
         let responder = Arc::new(responder);
         let members = Arc::new(Members::new(handles, responder.clone()));
+        let member_clocks = Arc::new(MemberClocks::new(store.clone(), names.clone(), members.clone()));
         let disks = Arc::new(MemberDisks::new(handles, names.clone(), config.backup_dirs.clone()));
 
         let admission = Arc::new(Admission::new(store.clone()));
@@ -178,6 +182,7 @@ impl Storage {
             disks,
             change_log,
             expiry_clock,
+            member_clocks,
             recent,
         }
     }

@@ -11,8 +11,8 @@ use kepler_members::swim;
 use kepler_members::swim::{Announcement, Record};
 use kepler_net::gossip::Event::{Peers, Swim};
 use kepler_net::{gossip, swarm};
-use kepler_replication::Handles;
 use kepler_replication::catalog::CatalogHandle;
+use kepler_replication::{Handles, RosterStatus};
 use kepler_service::Cluster;
 use kepler_store::Store;
 use kepler_types::node_id::NodeId;
@@ -32,28 +32,43 @@ const PUSH_PULL_WITHIN: Duration = Duration::from_secs(5);
 
 /// Passes each new view on to the swarm, the services and the replica.
 pub(super) async fn views(handles: Handles, to: watch::Sender<Arc<View>>, catalog: CatalogHandle) {
-    let Handles { gossip, metrics, tasks, .. } = handles;
+    let Handles { gossip, metrics, tasks, mut roster_status, .. } = handles;
     let mut from = gossip.view();
     loop {
         let view = from.borrow_and_update().clone();
-        let mut counts = BTreeMap::new();
-        for member in view.members() {
-            *counts.entry(member.state).or_insert(0) += 1;
-        }
-        metrics.membership.set_members(counts);
+        // A removal changes the roster, but not the view.
+        let counting = async {
+            loop {
+                metrics.membership.set_members(count_states(&view, &roster_status.borrow_and_update()));
+                if roster_status.changed().await.is_err() {
+                    std::future::pending::<()>().await;
+                }
+            }
+        };
         to.send_replace(view.clone());
         // The catalog may have to wait for its disk; whoever else follows the members must not.
         let telling = async {
-            if catalog.tell(Input::View(view)).await.is_ok() {
+            if catalog.tell(Input::View(view.clone())).await.is_ok() {
                 std::future::pending::<()>().await;
             }
         };
         tokio::select! {
+            () = counting => return,
             () = telling => return,
             changed = from.changed() => if changed.is_err() { return },
             () = tasks.stop().cancelled() => return,
         }
     }
+}
+
+fn count_states(view: &View, roster_status: &RosterStatus) -> BTreeMap<State, u64> {
+    let mut counts = BTreeMap::new();
+    for member in view.members() {
+        let state =
+            if view.is_fenced(&member.id) { member.state } else { roster_status.shown_state(view, member) };
+        *counts.entry(state).or_insert(0) += 1;
+    }
+    counts
 }
 
 /// Does what the gossip thread asks for. Nothing here waits: a probe is answered whatever the disk does.

@@ -35,6 +35,21 @@ impl Record for Alert {
 
 impl Cbor for Alert {}
 
+/// Exists under an alert's id from a failed test until a message gets through.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FailedAlertTest {
+    #[n(0)]
+    pub at: UnixMillis,
+}
+
+impl Record for FailedAlertTest {
+    const PREFIX: &'static str = "alerts/failed-tests/";
+    type Key = String;
+}
+
+impl Cbor for FailedAlertTest {}
+
 /// What a receiver was told about one problem, under the key [`Notice::key`].
 ///
 /// A notice never changes, so it can be written without a majority. A later one supersedes it by naming it. A problem is

@@ -15,7 +15,7 @@
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
 //! | [`previewed`] | which writes a confirmed delete, restore or purge may touch |
 //! | [`multipart`] | how a multipart upload ends exactly once |
-//! | [`lock`] | WebDAV locks |
+//! | [`lock`], [`clocks`] | WebDAV locks; the time by which they expire, and whose clock is wrong |
 //! | [`approvals`], [`syncs`] | deletions that a user has approved; the state of each device's two-way sync |
 //! | [`history`] | which past versions are kept, how they are read and restored, and what may be destroyed |
 //!
@@ -23,6 +23,7 @@
 
 pub mod approvals;
 pub mod attempts;
+pub mod clocks;
 pub mod dynamic_dns;
 pub mod folder;
 pub mod history;

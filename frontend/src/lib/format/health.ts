@@ -1,6 +1,7 @@
 /** The word, colour and icon for each state that a node reports. */
-import type { HealthWord, MachinePresence, MemberStatus, SummaryTone } from '$lib/api';
+import type { HealthWord, MachinePresence, MemberStatus, Summary, SummaryTone } from '$lib/api';
 import type { IconName } from '$lib/components/Icon.svelte';
+import { plural } from './format';
 import { minute } from './history';
 
 export interface StateStyle {
@@ -57,4 +58,12 @@ export function presenceText({ state, since }: MachinePresence, now: number): st
 	const time = new Date(since);
 	const isToday = time.toDateString() === new Date(now).toDateString();
 	return `${word} since ${isToday ? time.toLocaleTimeString(undefined, { timeStyle: 'short' }) : minute(since)}`;
+}
+
+/** The number of health's problems. Without any, the summary may still warn, as it does of a failed backup. */
+export function problemsText(faults: number, summary: Summary | null): string {
+	if (faults > 0) return plural(faults, 'problem');
+	const answers = summary ? [summary.files, summary.saving, summary.room] : [];
+	const warnings = answers.filter(({ tone }) => tone === 'warn' || tone === 'bad');
+	return warnings.map(({ text }) => text).join(' ') || 'No problems';
 }

@@ -1,6 +1,7 @@
 //! The address that people are given for the home network. The node's workers report the facts.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
 
 use kepler_api::AddressInfo;
 use kepler_replication::Handles;
@@ -8,6 +9,7 @@ use kepler_types::identity::ClusterId;
 use parking_lot::Mutex;
 
 use super::https::ServedCertificate;
+use crate::storage::MemberClocks;
 
 /// The ways to the web UI in this node's home.
 #[derive(Clone, Copy, Debug)]
@@ -22,20 +24,27 @@ pub struct HomeGateways {
 pub struct ClusterAddress {
     handles: Handles,
     https: ServedCertificate,
+    clocks: Arc<MemberClocks>,
     gateways: Mutex<Option<HomeGateways>>,
     moved_from: Mutex<Option<Ipv4Addr>>,
     public_url: Mutex<Option<String>>,
 }
 
 impl ClusterAddress {
-    pub(super) fn new(handles: Handles, https: ServedCertificate) -> Self {
+    pub(super) fn new(handles: Handles, https: ServedCertificate, clocks: Arc<MemberClocks>) -> Self {
         Self {
             handles,
             https,
+            clocks,
             gateways: Mutex::default(),
             moved_from: Mutex::default(),
             public_url: Mutex::default(),
         }
+    }
+
+    /// Whether this node's clock is wrong, so that another should hold the local name.
+    pub fn has_wrong_clock(&self) -> bool {
+        self.clocks.is_own_wrong()
     }
 
     /// `None` if the local name is not to be offered.

@@ -1,11 +1,12 @@
 //! WebDAV locks, which hold on every node. A lock ends when it expires, or with the key that set it.
 //!
+//! Locks expire by the [members' time](MemberClocks::time). A node whose own clock is wrong sets and refreshes none.
+//!
 //! Edits to the locks of one top-level folder wait for the update that is running, and then share the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
 use kepler_records::lock;
 use kepler_records::lock::update::{Edit, EditResult, LockRefusal};
@@ -18,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::people::keys::Authenticator;
-use crate::storage::{Freshness, Names, Procedures, Records, Storage};
+use crate::storage::{Freshness, MemberClocks, Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
 
 /// The locks that a request may use: those of its caller whose tokens it submits.
@@ -46,6 +47,7 @@ pub struct Locks {
     tasks: Tasks,
     names: Arc<Names>,
     records: Records,
+    clocks: Arc<MemberClocks>,
     procedures: Arc<Procedures>,
     authenticator: Arc<Authenticator>,
     /// The edits for the next update, by top-level folder. A folder has an entry while an update of it is running.
@@ -54,8 +56,16 @@ pub struct Locks {
 
 impl Locks {
     pub fn new(storage: &Storage, authenticator: Arc<Authenticator>) -> Self {
-        let Storage { handles, names, records, procedures, .. } = storage.clone();
-        Self { tasks: handles.tasks, names, records, procedures, authenticator, waiting: Mutex::default() }
+        let Storage { handles, names, records, procedures, member_clocks: clocks, .. } = storage.clone();
+        Self {
+            tasks: handles.tasks,
+            names,
+            records,
+            clocks,
+            procedures,
+            authenticator,
+            waiting: Mutex::default(),
+        }
     }
 
     /// The locks on a path, above it and below it.
@@ -64,7 +74,10 @@ impl Locks {
             return Ok(Vec::new());
         }
         let tables = self.records.versions(&top_of(path).to_owned(), Freshness::Acknowledged).await?;
-        let LockTable(mut locks) = LockTable::merge(tables, wall_clock());
+        if tables.is_empty() {
+            return Ok(Vec::new());
+        }
+        let LockTable(mut locks) = LockTable::merge(tables, self.clocks.time().await);
         locks.retain(|lock| is_within(&lock.path, path) || is_within(path, &lock.path));
         let orphans = self.orphans(&locks).await?;
         locks.retain(|lock| !orphans.contains(lock));
@@ -81,6 +94,7 @@ impl Locks {
 
     /// Sets a lock, or returns one that conflicts with it.
     pub async fn lock(self: &Arc<Self>, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
+        self.check_own_clock().await?;
         match self.edit(top_of(&lock.path).to_owned(), Edit::Set(lock)).await? {
             Ok(_) => Ok(Ok(())),
             Err(LockRefusal::Conflict(other)) => Ok(Err(other)),
@@ -95,6 +109,9 @@ impl Locks {
         token: &str,
         ends: Option<UnixMillis>,
     ) -> Result<Option<Lock>, WriteError> {
+        if ends.is_some() {
+            self.check_own_clock().await?;
+        }
         let edit = Edit::End { path: path.to_owned(), token: token.to_owned(), ends };
         Ok(self.edit(top_of(path).to_owned(), edit).await?.ok().flatten())
     }
@@ -107,14 +124,25 @@ impl Locks {
     /// Deletes the tables whose locks have all expired.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let mut result = Ok(());
+        let now = self.clocks.time().await;
         for table in self.records.scan::<LockTable>().await?.records {
-            if table.value.0.iter().all(|lock| lock.ends <= wall_clock())
+            if table.value.0.iter().all(|lock| lock.ends <= now)
                 && record::name_of::<LockTable>(&table.key).is_ok_and(|name| self.names.looks_after(&name))
             {
                 result = result.and(self.procedures.delete_if_unchanged(&table).await.map(drop));
             }
         }
         result
+    }
+
+    /// The end of a lock is dated by this node's clock.
+    async fn check_own_clock(&self) -> Result<(), WriteError> {
+        // This notices a jump.
+        self.clocks.time().await;
+        if self.clocks.is_own_wrong() {
+            return Err(WriteError::NotReady("its clock is wrong, so it grants no locks".to_owned()));
+        }
+        Ok(())
     }
 
     async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<EditResult, WriteError> {
@@ -167,7 +195,7 @@ impl Locks {
         let count = orphans.len();
         let releases =
             orphans.into_iter().map(|Lock { path, token, .. }| Edit::End { path, token, ends: None });
-        let update = lock::update::edit(top, releases.chain(edits).collect(), wall_clock());
+        let update = lock::update::edit(top, releases.chain(edits).collect(), self.clocks.time().await);
         Ok(self.procedures.run(update, None).await?.split_off(count))
     }
 

@@ -5,21 +5,21 @@ mod watch;
 use std::sync::Arc;
 
 use kepler_alerts::announced_status;
-use kepler_alerts::records::{Alert, AnnouncedStatus, Notice, RosterMembers};
+use kepler_alerts::records::{Alert, AnnouncedStatus, FailedAlertTest, Notice, RosterMembers};
 use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
 use kepler_base::clock::wall_clock;
 use kepler_offsite::email::EmailSettings;
 use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
 use kepler_offsite::{email, webhook};
 use kepler_replication::Handles;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::cluster::Cluster;
 use crate::cluster::address::{ClusterAddress, with_address};
 use crate::history::mass_deletions::MassDeletions;
 use crate::people::keys::Secrets;
 use crate::storage::{Names, Records, Responder, Storage};
-use crate::{AdminError, ReadError, random};
+use crate::{AdminError, ReadError, WriteError, random};
 
 const MAX_ALERTS: usize = 16;
 
@@ -135,6 +135,7 @@ impl Alerts {
         for notice in self.notices(id).await? {
             self.records.delete::<Notice>(&Notice::key(id, notice.id)).await?;
         }
+        self.clear_failed_test(id).await?;
         Ok(self.records.delete::<AnnouncedStatus>(id).await?)
     }
 
@@ -148,9 +149,24 @@ impl Alerts {
             HealthStatus::Ok => Occasion::Test,
             status => Occasion::News(status),
         };
-        deliver(&self.url(&alert).await?, &subject, Message { text: &text, occasion })
-            .await
-            .map_err(|error| AdminError::Target(format!("send to {}: {error}", alert.info.server)))
+        let sent = deliver(&self.url(&alert).await?, &subject, Message { text: &text, occasion }).await;
+        let recorded = match sent {
+            Ok(()) => self.clear_failed_test(id).await,
+            Err(_) => {
+                self.records.put(id, &FailedAlertTest { at: wall_clock() }, Durability::Fast).await.map(drop)
+            }
+        };
+        if let Err(error) = recorded {
+            warn!(alert = id, %error, "the summary will not show the result of the test");
+        }
+        sent.map_err(|error| AdminError::Target(format!("send to {}: {error}", alert.info.server)))
+    }
+
+    async fn clear_failed_test(&self, id: &String) -> Result<(), WriteError> {
+        if self.records.get_local::<FailedAlertTest>(id).await?.is_some() {
+            self.records.delete::<FailedAlertTest>(id).await?;
+        }
+        Ok(())
     }
 
     fn roster(&self) -> Option<RosterMembers> {
@@ -179,6 +195,13 @@ impl Alerts {
             || AdminError::NotFound("no alert has this id: `kepler alert list` shows them".to_owned());
         Ok(self.records.get_local_first(id).await?.ok_or_else(missing)?.value)
     }
+}
+
+/// The ids of the alerts whose last test failed, and that have delivered nothing since.
+pub(super) async fn failed_tests(records: &Records) -> Result<Vec<String>, ReadError> {
+    let alerts = records.scan::<Alert>().await?.records;
+    let failed = records.scan::<FailedAlertTest>().await?.records.into_iter().map(|stored| stored.key);
+    Ok(failed.filter(|id| alerts.iter().any(|alert| alert.key == *id)).collect())
 }
 
 /// Sends a message by the protocol that the URL's scheme names. Only an e-mail has a subject.

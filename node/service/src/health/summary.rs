@@ -8,8 +8,8 @@ use kepler_health::SummaryFacts;
 
 use super::after_reset;
 use super::failed_reads::FailedReads;
-use crate::backups;
 use crate::cluster::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE};
+use crate::{ReadError, backups};
 
 impl Cluster {
     /// The summary of `health`. It speaks of backups and alerts only if `health` counts them.
@@ -35,13 +35,20 @@ impl Cluster {
                     }
                 }
             }
+            let mut failed = FailedReads::default();
             let mut leftovers = None;
             if health.backups.is_some() {
-                let mut failed = FailedReads::default();
                 leftovers =
                     failed.or_default(Box::pin(after_reset::leftovers(&self.records, &self.secrets)).await);
-                health.add_problems(failed.problem(self.handles.me));
             }
+            let mut failed_alert_tests = Vec::new();
+            if health.alerts > Some(0) {
+                failed_alert_tests =
+                    failed.or_default(Box::pin(super::alerts::failed_tests(&self.records)).await);
+            }
+            let joint_roster = self.handles.store.cluster().joint_roster().await;
+            let joint_roster = failed.or_default(joint_roster.map_err(ReadError::from));
+            health.add_problems(failed.problem(self.handles.me));
             // Gossip ends only with this node.
             let clean_stops = self.handles.gossip.clean_stops().await.unwrap_or_default();
             let last_heard = self.last_heard().await;
@@ -55,6 +62,7 @@ impl Cluster {
                 } else {
                     roster_status.roster().map(AsRef::as_ref)
                 },
+                joint_roster: joint_roster.as_ref(),
                 view: &view,
                 is_ready: self.readiness().is_ok(),
                 clean_stops: &clean_stops,
@@ -64,6 +72,7 @@ impl Cluster {
                 room_advice: room_advice.as_ref(),
                 last_backup,
                 failed_backups: &failed_backups,
+                failed_alert_tests: &failed_alert_tests,
                 after_reset: leftovers.as_ref(),
             };
             let mut report = health::summarize(facts, health);

@@ -53,6 +53,9 @@ pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
         s.cluster.forgotten.store_pending().boxed()
     });
     tidy("sync-reports", "records the state of two-way syncs", |s| s.syncs.store_reports().boxed());
+    tidy("clocks", "compares this node's clock with those of the members", |s| {
+        s.member_clocks.refresh().map(Ok).boxed()
+    });
     tidy("quotas", "applies quotas set through other nodes", |s| s.quotas.refresh().err_into().boxed());
 
     let sweep =

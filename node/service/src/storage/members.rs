@@ -17,7 +17,7 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::seen::Seen;
 use kepler_health::NodeReport;
 use kepler_net::swarm;
-use kepler_replication::Handles;
+use kepler_replication::{Handles, RosterStatus};
 use kepler_types::chunk::ChunkId;
 use kepler_types::fitness::Fitness;
 use kepler_types::name::Name;
@@ -47,13 +47,19 @@ pub struct Members {
     me: NodeId,
     swarm: swarm::Handle,
     view: watch::Receiver<Arc<View>>,
+    roster_status: watch::Receiver<RosterStatus>,
     responder: Arc<Responder>,
 }
 
 impl Members {
     pub fn new(handles: &Handles, responder: Arc<Responder>) -> Self {
-        let Handles { me, swarm, view, .. } = handles.clone();
-        Self { me, swarm, view, responder }
+        let Handles { me, swarm, view, roster_status, .. } = handles.clone();
+        Self { me, swarm, view, roster_status, responder }
+    }
+
+    /// Whether a member has left, or was forgotten.
+    fn is_gone(&self, view: &View, member: &Member) -> bool {
+        self.roster_status.borrow().shown_state(view, member) == State::Left
     }
 
     /// This node and all reachable members.
@@ -64,10 +70,10 @@ impl Members {
 
     /// This node and other reachable members, at most [`SAMPLE`]; and the unreachable members.
     pub fn sample(&self) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
-        let view = self.view.borrow();
+        let view = self.view.borrow().clone();
         let is_reachable = |m: &&Member| m.state.is_reachable() || m.id == self.me;
         let (reachable, away): (Vec<_>, Vec<_>) =
-            view.members().filter(|m| m.state != State::Left).partition(is_reachable);
+            view.members().filter(|m| !self.is_gone(&view, m)).partition(is_reachable);
         let asked = [self.me].into_iter().chain(reachable.into_iter().map(|m| m.id)).take(SAMPLE).collect();
         (asked, away.into_iter().map(|m| m.id).collect())
     }
@@ -228,7 +234,7 @@ impl Members {
     pub async fn tasks(&self) -> api::Tasks {
         let view = self.view.borrow().clone();
         let mut answers = self.ask(self.reachable(), &Question::Health).await;
-        for member in view.members().filter(|member| member.state != State::Left) {
+        for member in view.members().filter(|member| !self.is_gone(&view, member)) {
             answers.entry(member.id).or_insert(None);
         }
         let nodes = answers.into_iter().map(|(node, answer)| match answer {

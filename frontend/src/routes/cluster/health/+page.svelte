@@ -7,7 +7,7 @@
 	import LogLine from '$lib/components/LogLine.svelte';
 	import Ring from '$lib/components/Ring.svelte';
 	import { bytes, count, duration, percent, plural, rate } from '$lib/format/format';
-	import { HEALTH_STYLES } from '$lib/format/health';
+	import { HEALTH_STYLES, problemsText } from '$lib/format/health';
 	import { historyHref } from '$lib/format/history';
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { activity } from '$lib/state/activity.svelte';
@@ -90,7 +90,7 @@
 			<span class="sign"><Icon name={icon} size={26} /></span>
 			<div class="words">
 				<p class="word" data-testid="health-word">{word}</p>
-				<p class="muted">{faults > 0 ? plural(faults, 'problem') : 'No problems'}</p>
+				<p class="muted">{problemsText(faults, live.summary)}</p>
 				{#if coded}<p class="muted" data-testid="coding">Erasure coding {live.health?.redundancy}. Margin: {marginText(live.health?.margin)}.</p>{/if}
 			</div>
 			<a class="ring" href="/cluster"><Ring members={live.members} small /></a>

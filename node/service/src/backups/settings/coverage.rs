@@ -58,7 +58,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (LeftOut, &["SignIn", "Entry", "SealedSecret", "FormerSecret"]),
     // What this cluster has done or seen.
     (LeftOut, &["State", "RestoredRepository", "Repairs", "Notice", "AnnouncedStatus", "LastUse"]),
-    (LeftOut, &["ForgottenMachine", "FactorRemoval"]),
+    (LeftOut, &["ForgottenMachine", "FactorRemoval", "FailedAlertTest"]),
 ];
 
 /// The advice for what a restore does not bring back.

@@ -42,6 +42,8 @@ struct WatchedAlert {
     watcher: Watcher,
     /// Whether an [`AnnouncedStatus`] is stored.
     has_status: bool,
+    /// Whether a message has got through since the last step.
+    has_got_through: bool,
     /// The message that is being sent. It has a task of its own, so that a silent receiver delays no other alert.
     delivery: Option<AbortOnDropHandle<Result<Message, DeliveryFailure>>>,
 }
@@ -152,7 +154,7 @@ impl Watch {
         // A deletion needs a majority, and one node is enough for it.
         let tidies = !has(ProblemKind::NO_MAJORITY) && watchers.first() == Some(&alerts.handles.me);
         let mut recorded = Ok(());
-        for watched in self.watched.values() {
+        for watched in self.watched.values_mut() {
             recorded = recorded.and(watched.record(alerts, tidies).await);
         }
         // Health names these causes already, and the notices wait in memory.
@@ -178,6 +180,7 @@ impl WatchedAlert {
             url: alerts.url(alert).await?,
             watcher: Watcher::new(alerts.handles.me, alert.info.clone(), alerts.handles.store.now(), seed),
             has_status: false,
+            has_got_through: false,
             delivery: None,
         })
     }
@@ -221,6 +224,7 @@ impl WatchedAlert {
                 if let Occasion::News(status) = message.occasion {
                     info!(alert = self.info.id, ?status, "sent an alert");
                 }
+                self.has_got_through = true;
                 self.watcher.handle_delivered(now, message);
             }
             Err(failure) => {
@@ -235,11 +239,15 @@ impl WatchedAlert {
         }
     }
 
-    async fn record(&self, alerts: &Alerts, tidies: bool) -> Result<()> {
+    async fn record(&mut self, alerts: &Alerts, tidies: bool) -> Result<()> {
         let id = &self.info.id;
         for notice in self.watcher.unsaved() {
             // This needs no majority.
             alerts.records.put(&Notice::key(id, notice.id), notice, Durability::Fast).await?;
+        }
+        if self.has_got_through {
+            alerts.clear_failed_test(id).await?;
+            self.has_got_through = false;
         }
         if !tidies {
             return Ok(());
