@@ -66,6 +66,8 @@ pub enum Invariant {
     SafeIsTrue,
     /// If the summary says that saving works, the next write succeeds.
     SavingWorksIsTrue,
+    /// Once the members have adapted to a fault, files are called unreadable or at risk, and saving stopped, only if that is so.
+    AlarmIsTrue,
 
     /// A ready node that has seen an acknowledged version holds it or its record, unless a purge has named it.
     HistoryIsKept,

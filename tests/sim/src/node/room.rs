@@ -83,6 +83,11 @@ pub struct Room {
 }
 
 impl Room {
+    /// The previous roster, while a write needs its majority too.
+    pub fn joint_roster(&self) -> Option<kepler_catalog::roster::Roster> {
+        kepler_catalog::roster::council::stored_joint_roster(&self.db).expect("the records are intact")
+    }
+
     /// An empty disk, of a node with this identity.
     pub(super) fn blank(secret: [u8; 32]) -> Self {
         Self {

@@ -1,6 +1,7 @@
 //! Holds the owner's summary against the disks and against real writes, while machines fail, return, lose disks and fill up.
 //!
 //! Only the machines that the asked node reaches count. Health has the same judge: its margin and the word `ok` are claims too.
+//! An alarm may outlast its cause for a moment, so it is judged only once the members have adapted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,6 +28,12 @@ const EVENTS: usize = 8;
 const LOOKS_AT_A_NEW_DISK: usize = 20;
 
 const LOOKS_AT_A_CHANGE: u32 = 2;
+
+/// The looks, five seconds apart, at a cluster that grows or has sick machines.
+const LOOKS_AT_A_CONDITION: usize = 8;
+
+/// The saves, five seconds apart, by which the members have adapted to a sickness.
+const SAVES_UNTIL_ADAPTED: usize = 8;
 
 /// A cluster whose summary is judged.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +81,7 @@ impl SummaryTrial {
             assert!(run.write_new_file(0), "a write fails before any fault");
         }
         run.advance(Duration::from_secs(10));
-        let mut summaries = vec![run.judge_summary(0, alter)];
+        let mut summaries = vec![run.judge_steady_summary(0, alter)];
         let nodes = run.world.nodes.len();
         if nodes > 2 && run.node(0).copies() > 1 && random.bool() {
             run.replace_disk(random.usize(..nodes));
@@ -95,8 +102,43 @@ impl SummaryTrial {
         }
         run.end_outages();
         run.advance(Duration::from_secs(60));
-        summaries.push(run.judge_summary(0, alter));
+        summaries.push(run.judge_steady_summary(0, alter));
         let has_changed = run.has_undergone(ClusterChange::NewDisk);
+        TrialReport { violations: run.ledger.violations, summaries, has_changed }
+    }
+
+    /// The disks of the first machines fall sick, and saves go on through the last machine, whose summary is judged.
+    pub fn with_sick_disks(&self, sicknesses: &[DiskSickness]) -> TrialReport {
+        let mut run = Run::of_shape(self.seed, Setup { fitness: true, ..self.setup }, self.goal);
+        let gateway = self.setup.disks.len() - 1;
+        for _ in 0..6 {
+            assert!(run.write_new_file(gateway), "a write fails before any fault");
+        }
+        run.advance(Duration::from_secs(10));
+        for (node, sickness) in run.world.nodes.iter_mut().zip(sicknesses) {
+            node.durable.sickness = Some(*sickness);
+        }
+        for _ in 0..SAVES_UNTIL_ADAPTED {
+            run.write_new_file(gateway);
+            run.advance(Duration::from_secs(5));
+        }
+        let summaries = run.watch_summary(gateway);
+        TrialReport { violations: run.ledger.violations, summaries, has_changed: true }
+    }
+
+    /// The last `newcomers` machines join, and are filled slowly. Nothing fails.
+    pub fn grow(&self, newcomers: usize) -> TrialReport {
+        let mut run = Run::before_joins(self.seed, self.setup, self.goal, newcomers);
+        for _ in 0..40 {
+            assert!(run.write_new_file(0), "a write fails before any fault");
+        }
+        run.advance(Duration::from_secs(10));
+        for place in run.places_that_are_up(true) {
+            run.world.operate(place, Word::Cap(CHUNK_BYTES / 4));
+        }
+        run.end_outages();
+        let summaries = run.watch_summary(0);
+        let has_changed = run.has_undergone(ClusterChange::Joins(newcomers));
         TrialReport { violations: run.ledger.violations, summaries, has_changed }
     }
 
@@ -225,6 +267,38 @@ impl Run<Node> {
         self.reaches(from, holder) && self.world.nodes[holder].durable.sickness != Some(DiskSickness::Hung)
     }
 
+    fn watch_summary(&mut self, place: Place) -> Vec<Summary> {
+        let look = |_| {
+            self.advance(Duration::from_secs(5));
+            self.judge_steady_summary(place, |_| ())
+        };
+        (0..LOOKS_AT_A_CONDITION).map(look).collect()
+    }
+
+    /// Judges the alarms as well as the claims.
+    fn judge_steady_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
+        let SummaryReport { mut summary, health, .. } = self.summary(place);
+        alter(&mut summary);
+        let strengths = self.promised_chunks().map(|(_, chunk)| {
+            let mut pieces = self.pieces(&chunk, None);
+            pieces.retain(|(holder, _)| self.can_read(place, *holder));
+            self.strength(&pieces, |_| false)
+        });
+        let weakest = strengths.min().unwrap_or(0);
+        let is_at_risk = health.status == HealthStatus::AtRisk || health.single_copy > 0;
+        let is_false = summary.files.state == FilesState::Unavailable && weakest > 0
+            || is_at_risk && weakest > 1
+            || summary.saving.state == SavingState::Stopped && self.write_new_file(place);
+        if is_false {
+            let said = format!(
+                "n{place} says {:?} {:?} ({:?}), and a file is lost only with {weakest} machines",
+                summary.saving.text, summary.files.text, health.reasons
+            );
+            self.ledger.violations.push(self.violation(Invariant::AlarmIsTrue, said));
+        }
+        self.judge_summary(place, alter)
+    }
+
     pub(super) fn judge_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
         let SummaryReport { mut summary, health, .. } = self.summary(place);
         alter(&mut summary);
@@ -260,6 +334,7 @@ impl Run<Node> {
     pub(super) fn summary(&self, place: Place) -> SummaryReport {
         let node = self.node(place);
         let roster = node.held_roster();
+        let joint_roster = self.world.nodes[place].durable.joint_roster();
         let view = node.view();
         let states = view.members().map(|member| (member.id, member.state)).collect();
         let standing = node.ready();
@@ -275,6 +350,7 @@ impl Run<Node> {
             keys_at_risk: None,
             undecodable: &[],
             keeps_history: false,
+            joint_roster: joint_roster.as_ref(),
         };
         let health = health::judge(facts, nodes);
         let facts = SummaryFacts {
@@ -290,7 +366,9 @@ impl Run<Node> {
             room_advice: None,
             last_backup: None,
             failed_backups: &[],
+            failed_alert_tests: &[],
             after_reset: None,
+            joint_roster: joint_roster.as_ref(),
         };
         health::summarize(facts, health)
     }

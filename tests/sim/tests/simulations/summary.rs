@@ -1,11 +1,12 @@
-//! The owner's summary never says "safe" or "saving works" when that is false.
+//! The owner's summary never says "safe" or "saving works" when that is false, and raises no false alarm.
 
 use std::time::Duration;
 
 use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::invariants::Invariant;
-use kepler_sim::node::Setup;
+use kepler_sim::node::DiskSickness::{Hung, Slow};
+use kepler_sim::node::{DiskSickness, Setup};
 use kepler_sim::run::{ClusterChange, SummaryTrial};
 use kepler_testkit::effort::{seeds, sweep};
 
@@ -119,6 +120,54 @@ fn an_outage_at_any_time_of_a_change_makes_no_claim_false() {
         assert_eq!(states, (FilesState::Safe, SavingState::Works), "{context}, without a fault: {last:?}");
         report.has_changed
     });
+}
+
+#[test]
+fn sick_machines_cause_no_false_claim_and_no_false_alarm() {
+    const SLOW: DiskSickness = Slow(Duration::from_millis(500));
+    let cases: [(&[u64], Goal, &[DiskSickness], bool); 7] = [
+        (&[200; 3], TWO.into(), &[Hung], true),
+        (&[200; 5], Goal::copies(3), &[Hung], true),
+        (&[200; 5], TWO.into(), &[Hung], true),
+        (&[200; 5], Goal::copies(3), &[Hung, SLOW], true),
+        (&[200; 3], Goal::copies(3), &[Hung, SLOW], true),
+        (&[200; 3], Goal::copies(3), &[Hung, Hung], false),
+        (&[200; 5], Goal::copies(3), &[Hung, Hung], false),
+    ];
+    sweep(cases, &seeds(10, 1), |(disks, goal, sicknesses, works), seed| {
+        let report = trial(seed, disks, goal).with_sick_disks(sicknesses);
+        let context = format!("seed {seed}, {disks:?} {goal:?}, {sicknesses:?}");
+        assert_eq!(report.violations, [], "{context}");
+        let last = report.summaries.last().unwrap();
+        let is_available = matches!(last.files.state, FilesState::Safe | FilesState::OneCopy);
+        assert_eq!(
+            (is_available, last.saving.state == SavingState::Works),
+            (works, works),
+            "{context}: {last:?}"
+        );
+        true
+    });
+}
+
+#[test]
+fn a_growing_cluster_is_not_at_risk() {
+    let cases: [(&[u64], Goal, usize); 3] =
+        [(&[200; 6], Goal::copies(3), 3), (&[200; 4], Goal::copies(2), 2), (&[200; 5], TWO.into(), 2)];
+    sweep(cases, &seeds(10, 1), |(disks, goal, newcomers), seed| {
+        let report = trial(seed, disks, goal).grow(newcomers);
+        assert_eq!(report.violations, [], "seed {seed}, {disks:?} {goal:?}");
+        report.has_changed
+    });
+}
+
+#[test]
+fn a_summary_that_always_alarms_is_found() {
+    let alarms: [fn(&mut Summary); 2] =
+        [|it| it.files.state = FilesState::Unavailable, |it| it.saving.state = SavingState::Stopped];
+    for alarm in alarms {
+        let found = trial(1, &[200; 2], Goal::copies(2)).run(alarm).violations;
+        assert!(found.iter().any(|violation| violation.invariant == Invariant::AlarmIsTrue), "{found:#?}");
+    }
 }
 
 #[test]
