@@ -249,7 +249,7 @@ impl DynamicDnsRecord {
     pub fn eligible(&self, view: &View) -> Vec<NodeId> {
         let is_alive = |node: &NodeId| view.member(node).is_some_and(|member| member.state.is_on_ring());
         let alive = self.settings.nodes.iter().copied().filter(is_alive);
-        let (unfit, working): (Vec<_>, Vec<_>) = alive.partition(|node| view.fitness(node).is_unfit());
+        let (working, unfit): (Vec<_>, Vec<_>) = alive.partition(|node| view.is_working(node));
         if working.is_empty() { unfit } else { working }
     }
 
