@@ -90,7 +90,9 @@ impl Undo {
                 doubt: first.doubt,
             }));
         }
-        if versions.live.is_empty() || !versions.live.iter().all(|version| self.wrote(version)) {
+        // The steps show the head to be the actor's, whoever renamed its folder. A conflicting version may be someone else's.
+        let Some(current) = head(&versions.live) else { return UndoVerdict::Untouched };
+        if versions.live.iter().any(|version| version.dot != current.dot && !self.wrote(version)) {
             return UndoVerdict::Untouched;
         }
         let of_present_file = steps.iter().map_while(|step| step.after);
