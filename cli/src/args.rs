@@ -331,6 +331,9 @@ In /etc/fstab:
         /// The new quota, such as 200GB, or `none` to remove it.
         #[arg(value_name = "SIZE", requires = "folder")]
         size: Option<Most>,
+        /// Set it even if that destroys history.
+        #[arg(short, long, requires = "size")]
+        force: bool,
     },
     /// Append to a file without uploading its existing content again.
     ///

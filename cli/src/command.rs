@@ -191,8 +191,8 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
             watch::run(client, output, &folder.unwrap_or_default(), cursor).await
         }
         Command::Sync(sync) => kepler_folder_sync::run(&client, output, sync).await,
-        Command::Rm { names, recursive, version, force, purge, .. } if purge.purge => {
-            let flags = history::purge::Flags { purge, recursive, force, version };
+        Command::Rm { names, recursive, version, force, dry_run, purge, .. } if purge.purge => {
+            let flags = history::purge::Flags { purge, recursive, force, dry_run, version };
             history::purge::run(&client, output, &names, flags).await
         }
         Command::Rm { names, recursive, version, dry_run: true, .. } => {
@@ -209,7 +209,9 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Mkdir { names, parents, quota } => {
             folders::make(&client, output, &names, parents, quota.map(|size| size.as_u64())).await
         }
-        Command::Quota { folder, size } => quota::run(&client, output, folder.as_deref(), size).await,
+        Command::Quota { folder, size, force } => {
+            quota::run(&client, output, folder.as_deref(), size, force).await
+        }
         Command::Append(append) => append::run(&client, output, append).await,
         Command::Cp { copy, recursive, version, cid, content_type } => {
             let of = relocate::Of { recursive, version, cid, content_type };

@@ -114,7 +114,7 @@ fn keep(text: &str) -> Result<Duration, typed::InvalidDuration> {
 pub struct Purge {
     /// Also destroy all earlier versions. This cannot be undone. It needs admin permission, or for your own history
     /// your password.
-    #[arg(long, conflicts_with_all = ["dry_run", "durability"])]
+    #[arg(long, conflicts_with = "durability")]
     pub purge: bool,
     /// With --purge: destroy only files that are already deleted, which empties the trash.
     #[arg(long, requires = "purge", conflicts_with_all = ["version", "keep_current"])]

@@ -43,7 +43,7 @@ pub async fn make(
             receipt => output.print(&receipt?, |receipt| receipt.name.to_string())?,
         }
         if quota.is_some() {
-            quota::set(client, &folder.name, quota).await?;
+            quota::set(client, output, &folder.name, quota, false).await?;
         }
     }
     Ok(())
@@ -189,6 +189,10 @@ pub async fn follow(
             FolderLine::Kept { name } => {
                 kept += 1;
                 output.note(&format!("kept {name}: it changed after the question"));
+            }
+            FolderLine::Listed { name, versions } => {
+                let line = json!({ "name": name, "versions": versions, "dry_run": true });
+                output.print(&line, |_| format!("would purge {name} ({})", count(versions, "version")))?;
             }
             FolderLine::Progress { done, total } => {
                 bar.set_length(total);

@@ -122,7 +122,7 @@ fn text(health: &Health) -> String {
         ));
     }
     if let Some(history) = health.history.filter(|history| history.keep_secs > 0 || history.versions > 0) {
-        let bytes = size(history.bytes);
+        let bytes = history.unique_bytes.map_or_else(|| format!("up to {}", size(history.bytes)), size);
         let start = history.reaches_back_to;
         // Without its milliseconds, the time would be too early for `--at`.
         let since = if is_terminal() { start.to_string() } else { start.to_seconds_string() };

@@ -1,12 +1,14 @@
 //! `kepler quota`: how much folders may hold, and do.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::access::Right;
 use kepler_protocol::api::endpoint::{ListQuotas, RemoveQuota, SetQuota};
 use kepler_protocol::api::{NewQuota, Quota};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
+use kepler_requests::ErrorExt as _;
 use kepler_requests::given::as_folder;
+use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, limit, size_beside, table};
 use serde_json::json;
 
@@ -14,10 +16,16 @@ use super::caller;
 use crate::args::Most;
 
 /// Shows quotas, that of one folder, or sets it.
-pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: Option<Most>) -> Result<()> {
+pub async fn run(
+    client: &Client,
+    output: &Output,
+    folder: Option<&str>,
+    most: Option<Most>,
+    force: bool,
+) -> Result<()> {
     let folder = folder.map(as_folder).transpose()?;
     if let (Some(folder), Some(Most(bytes))) = (&folder, most) {
-        set(client, folder, bytes).await?;
+        set(client, output, folder, bytes, force).await?;
         return output.print(&json!({ "folder": folder, "bytes": bytes }), |_| match bytes {
             Some(bytes) => format!("the quota of {folder} is {}", limit(bytes)),
             None => format!("{folder} has no quota"),
@@ -53,12 +61,30 @@ fn row(quota: &Quota) -> [String; 5] {
     ]
 }
 
-/// Sets how many bytes the files in a folder may have together, any number with `None`.
-pub async fn set(client: &Client, folder: &Name, bytes: Option<u64>) -> Result<()> {
-    let name = folder.clone();
-    let call = match bytes {
-        Some(bytes) => client.call_with(SetQuota { name }, &NewQuota { bytes }),
-        None => client.call(RemoveQuota { name }),
+/// Sets how many bytes the files in a folder may have together, any number with `None`. It asks before history is evicted.
+pub async fn set(
+    client: &Client,
+    output: &Output,
+    folder: &Name,
+    bytes: Option<u64>,
+    force: bool,
+) -> Result<()> {
+    let context = || format!("quota {folder}");
+    let Some(bytes) = bytes else {
+        return client.call(RemoveQuota { name: folder.clone() }).send().await.with_context(context);
     };
-    call.send().await.with_context(|| format!("quota {folder}"))
+    let send = |force| client.call_with(SetQuota { name: folder.clone() }, &NewQuota { bytes, force }).send();
+    let Err(error) = send(false).await else { return Ok(()) };
+    let Some(problem) = error.problem().filter(|problem| problem.kind == "evicts-history") else {
+        return Err(error.context(context()));
+    };
+    if !force {
+        let detail = &problem.detail;
+        ensure!(
+            is_interactive(output.is_json()),
+            "{detail}: choose a larger one, or run `kepler quota` with --force"
+        );
+        require_yes(&format!("{detail}. Continue?")).await?;
+    }
+    send(true).await.with_context(context)
 }

@@ -68,9 +68,9 @@ fn text(Report { summary, health, cluster, status, shows_usage, quotas }: &Repor
         lines.push(format!("quota   {} of {} used in {}", size(quota.used), size(quota.bytes), quota.folder));
     }
     if let Some(space) = cluster.space {
-        let history = health.history.filter(|history| history.bytes > 0);
+        let history = health.history.and_then(|history| history.unique_bytes).filter(|bytes| *bytes > 0);
         let history =
-            history.map(|it| format!("; past versions have {}", size(it.bytes))).unwrap_or_default();
+            history.map(|bytes| format!("; past versions take {}", size(bytes))).unwrap_or_default();
         lines.push(format!("space   {} used, {} free{history}", size(space.used), size(space.free)));
     }
     lines.extend(missing_safeguards(health));

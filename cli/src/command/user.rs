@@ -197,7 +197,7 @@ async fn set(
     output.print(&changed, describe)?;
     note_new_folders(output, &changed);
     if let Some(Most(bytes)) = flags.quota {
-        quota::set(client, &user.home, bytes).await?;
+        quota::set(client, output, &user.home, bytes, false).await?;
         output.note(&format!(
             "the quota of {} is {}",
             user.home,

@@ -294,6 +294,7 @@ impl Tree {
                 FolderLine::Started { .. }
                 | FolderLine::Progress { .. }
                 | FolderLine::Kept { .. }
+                | FolderLine::Listed { .. }
                 | FolderLine::Failed { .. } => {}
             }
         }

@@ -317,6 +317,9 @@ impl From<WriteError> for Failure {
             WriteError::Denied(why) => Self::forbidden(why),
             WriteError::NotOwner(why) => Self::forbidden(why).of_kind("not-owner"),
             WriteError::PreviewGone => Self::new(StatusCode::GONE, "cursor-gone", error.to_string()),
+            WriteError::EvictsHistory { .. } => {
+                Self::new(StatusCode::CONFLICT, "evicts-history", error.to_string())
+            }
             WriteError::NeedsPassword => Self::forbidden(error.to_string()).of_kind("confirm-password"),
             WriteError::InvalidName(_)
             | WriteError::InvalidAttribute(_)

@@ -130,7 +130,7 @@ pub(crate) async fn purge(
     _: PurgeVersions,
     request: PurgeRequest,
 ) -> Result<LineStream<api::FolderLine>, Failure> {
-    let PurgeRequest { name, version, scope, unchanged_since } = request;
+    let PurgeRequest { name, version, scope, unchanged_since, dry_run } = request;
     let target = match (name.ends_with('/'), version_of(version)?) {
         (true, None) => purge::Target::Folder(folder(&name)?),
         (true, Some(_)) => return Err(Failure::bad_parameter("version applies to a single file")),
@@ -143,7 +143,7 @@ pub(crate) async fn purge(
         PurgeScope::Trash => purge::Scope::Trash,
     };
     let request = purge::Request { target, scope, bypass: false };
-    Ok(call.services.purge_unchanged(request, changes::unchanged_since(unchanged_since)?).await?)
+    Ok(call.services.purge_unchanged(request, changes::unchanged_since(unchanged_since)?, dry_run).await?)
 }
 
 /// The parameter `folder`; the whole store without it.

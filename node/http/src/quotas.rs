@@ -12,7 +12,7 @@ pub(crate) async fn list(call: Call, _: ListQuotas) -> Result<Quotas, Failure> {
 }
 
 pub(crate) async fn set(call: Call, params: SetQuota, new: NewQuota) -> Result<(), Failure> {
-    Ok(call.services.set_quota(folder(params.name)?, Some(new.bytes)).await?)
+    Ok(call.services.set_quota(folder(params.name)?, Some(new)).await?)
 }
 
 pub(crate) async fn remove(call: Call, params: RemoveQuota) -> Result<(), Failure> {

@@ -94,7 +94,9 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::PreconditionFailed { .. } => {
             s3_error!(PreconditionFailed, "A precondition of the request failed.")
         }
-        WriteError::PreviewGone => s3_error!(PreconditionFailed, "{error}"),
+        WriteError::PreviewGone | WriteError::EvictsHistory { .. } => {
+            s3_error!(PreconditionFailed, "{error}")
+        }
         WriteError::NeedsPassword => s3_error!(AccessDenied, "{error}"),
         WriteError::Denied(why) | WriteError::NotOwner(why) => {
             S3Error::with_message(S3ErrorCode::AccessDenied, why)

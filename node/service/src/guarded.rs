@@ -603,13 +603,13 @@ impl GuardedServices {
     }
 
     /// Sets a folder's quota, or removes it with `None`. Existing files stay.
-    pub async fn set_quota(&self, folder: Name, bytes: Option<u64>) -> Result<(), WriteError> {
+    pub async fn set_quota(&self, folder: Name, new: Option<kepler_api::NewQuota>) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         if !self.caller.may_all(Right::Admin, folder.as_str()) {
             let why = self.refusal(&format!("set the quota of {folder}"));
             return Err(WriteError::Denied(why));
         }
-        self.services.quotas.set_quota(folder, bytes).await
+        self.services.quotas.set_quota(folder, new).await
     }
 }
 

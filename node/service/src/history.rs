@@ -24,6 +24,7 @@ pub(crate) mod purges;
 pub(crate) mod reader;
 pub(crate) mod restore;
 mod restore_room;
+mod size;
 mod snapshots;
 mod sweeper;
 pub(crate) mod trash;
@@ -97,6 +98,8 @@ pub struct History {
     pub purges: Purges,
     restore_rooms: RestoreRooms,
     past: Arc<Past>,
+    /// See [`size`].
+    estimated_bytes: parking_lot::Mutex<Option<u64>>,
 }
 
 impl History {
@@ -108,6 +111,7 @@ impl History {
             restore_rooms: RestoreRooms(storage.clone()),
             past: storage.past.clone(),
             purges: Purges(storage.clone()),
+            estimated_bytes: None.into(),
         }
     }
 
@@ -121,6 +125,7 @@ impl History {
         Ok(Some(HistoryStatus {
             versions: usage.records,
             bytes: usage.bytes,
+            unique_bytes: self.estimated_bytes.lock().map(|bytes| bytes.min(usage.bytes)),
             keep_secs: policy.keep.keep.as_secs(),
             reaches_back_to: policy.reach,
         }))

@@ -164,6 +164,7 @@ impl Services {
         tasks.spawn_worker(self.dynamic_dns.clone().worker());
         tasks.spawn_worker(self.mass_deletions.clone().worker());
         self.sweeper.spawn_workers();
+        self.operations.spawn_workers();
         chores::spawn(self, handles);
     }
 

@@ -271,11 +271,14 @@ pub struct Quotas {
 pub struct NewQuota {
     /// Bytes that the files in the folder may have together.
     pub bytes: u64,
+    /// Sets the quota even if the folder's history is larger, so that some of it is evicted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 impl NewQuota {
     /// A quota of so many bytes.
     pub const fn new(bytes: u64) -> Self {
-        Self { bytes }
+        Self { bytes, force: false }
     }
 }

@@ -301,6 +301,10 @@ pub struct HistoryStatus {
     pub versions: u64,
     /// The sum of their sizes, without moved files. Versions that share chunks take less space.
     pub bytes: u64,
+    /// The bytes that no current file has, which is what history takes. It is estimated in the background from the answering
+    /// node's share of the data, and absent on a witness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unique_bytes: Option<u64>,
     /// For how long history is kept in folders without a policy of their own.
     pub keep_secs: u64,
     /// The earliest time to which those folders can be restored.

@@ -393,8 +393,7 @@ pub struct FolderUsage {
     pub folder: String,
     /// Earlier versions.
     pub versions: u64,
-    /// Their sizes, counting each content of a name once, without current and moved content. Versions that share chunks
-    /// take less on disk.
+    /// The bytes that they take beside the current files. Data that versions of one name share counts once.
     pub bytes: u64,
 }
 
@@ -459,12 +458,15 @@ pub struct PurgeRequest {
     /// A `cursor` of `GET /v1/changes` from before the preview. Names that have changed since keep all their versions.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub unchanged_since: Option<String>,
+    /// Lists the names that would be purged, and changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 impl PurgeRequest {
     /// A purge of all versions of a file or folder.
     pub fn new(name: String) -> Self {
-        Self { name, version: None, scope: PurgeScope::default(), unchanged_since: None }
+        Self { name, version: None, scope: PurgeScope::default(), unchanged_since: None, dry_run: false }
     }
 }
 

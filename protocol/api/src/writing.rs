@@ -243,6 +243,14 @@ pub enum FolderLine {
         /// The name.
         name: Name,
     },
+    /// A name that a purge with `dry_run` has found.
+    #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+    Listed {
+        /// The name.
+        name: Name,
+        /// The versions that would be destroyed. The count stops at 20,000.
+        versions: u64,
+    },
     /// How far it is; every half second.
     #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
     Progress {

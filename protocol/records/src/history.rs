@@ -49,6 +49,7 @@ pub mod restore;
 pub mod restore_point;
 pub mod rules;
 pub mod schedule;
+pub mod shortage;
 pub mod snapshot;
 pub mod space;
 pub mod steady_clock;

@@ -91,6 +91,8 @@ pub struct UploadRecord {
     pub chunk_size: usize,
     /// Its announced size, if that exceeds the whole store. Each node then limits the room that its parts take.
     pub oversize: Option<u64>,
+    /// Whether no size was announced. Its parts must then leave room for other saves.
+    pub is_open_ended: bool,
     /// The answer to its completion, for a client that asks again.
     pub receipt: Option<Receipt>,
 }
@@ -111,6 +113,9 @@ impl Encoding for UploadRecord {
         if let Some(bytes) = self.oversize {
             encoded.set("oversize", bytes.to_string())?;
         }
+        if self.is_open_ended {
+            encoded.set("open-ended", "1")?;
+        }
         if let Some(receipt) = &self.receipt {
             encoded.set("receipt", serde_json::to_vec(receipt).expect("a receipt is text and numbers"))?;
         }
@@ -125,6 +130,7 @@ impl Encoding for UploadRecord {
             attributes: minicbor::decode(encoded.get("attributes")?)?,
             chunk_size: encoded.parse("chunk-size")?,
             oversize: encoded.attributes.get("oversize").map(|_| encoded.parse("oversize")).transpose()?,
+            is_open_ended: encoded.attributes.get("open-ended").is_some(),
             receipt: receipt.map_err(|error| MalformedRecord(error.to_string()))?,
         })
     }
@@ -341,6 +347,7 @@ mod tests {
             attributes: Attributes::default(),
             chunk_size: 4,
             oversize: None,
+            is_open_ended: false,
             receipt: None,
         };
         let encoded = upload.encode().unwrap();

@@ -61,6 +61,11 @@ impl Chunker {
         (self.len == self.size).then(|| self.take_leaf())
     }
 
+    /// The bytes of the current leaf.
+    pub const fn buffered(&self) -> usize {
+        self.len
+    }
+
     /// Whether a stored leaf of `size` bytes can be reused here, because chunking its bytes would give the same leaf.
     /// `is_last` says that it would end the file.
     pub fn would_cut(&self, size: u64, is_last: bool) -> bool {

@@ -27,6 +27,8 @@ pub struct Flags {
     pub recursive: bool,
     /// Do not ask.
     pub force: bool,
+    /// Only list what would be destroyed.
+    pub dry_run: bool,
     /// Only this version.
     pub version: Option<String>,
 }
@@ -36,7 +38,7 @@ pub struct Flags {
 /// # Errors
 /// The answer is no, a name has nothing to purge, or some versions are protected.
 pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flags) -> Result<()> {
-    let Flags { purge, recursive, force, version } = flags;
+    let Flags { purge, recursive, force, dry_run, version } = flags;
     let (scope, what) = match (purge, &version) {
         (_, Some(version)) => (PurgeScope::All, format!("version {version} of")),
         (Purge { deleted: true, .. }, _) => (PurgeScope::Trash, "the deleted files in".to_owned()),
@@ -50,7 +52,7 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
         return Err(Failure::Usage("the name is empty: write / to purge the whole store".to_owned()).into());
     }
     let mut cursor = None;
-    if !force && is_interactive(output.is_json()) {
+    if !force && !dry_run && is_interactive(output.is_json()) {
         cursor = Some(client.cursor().await?);
         require_yes(&format!("destroy {what} {}? This cannot be undone.", names.join(", "))).await?;
     }
@@ -60,6 +62,7 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
             version: version.clone(),
             scope,
             unchanged_since: cursor.clone(),
+            dry_run,
         };
         let is_folder = given.ends_with('/');
         if is_folder && !recursive {
@@ -105,7 +108,7 @@ async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> 
     bar.finish_and_clear();
     let Total { done, failed, kept } =
         total.with_context(|| format!("{name} was only partly purged: run the same command again"))?;
-    if done + failed > 0 {
+    if done + failed > 0 && !request.dry_run {
         let line = json!({ "purged": name, "done": done, "failed": failed });
         output.print(&line, |_| format!("{name} purged: {}", count(done, "name")))?;
     }

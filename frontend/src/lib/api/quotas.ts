@@ -8,8 +8,8 @@ const path = (folder: string): string => `/v1/quotas/${encodeName(folder)}`;
 /** Those of folders that may be read, and what is used of them. */
 export const list = async (signal?: AbortSignal): Promise<Quota[]> => (await json<Quotas>('/v1/quotas', { signal })).quotas;
 
-export async function set(folder: string, bytes: number): Promise<void> {
-	await request(path(folder), { method: 'PUT', body: JSON.stringify({ bytes }), headers: { 'Content-Type': 'application/json' } });
+export async function set(folder: string, bytes: number, force?: true): Promise<void> {
+	await request(path(folder), { method: 'PUT', body: JSON.stringify({ bytes, force }), headers: { 'Content-Type': 'application/json' } });
 }
 
 /** From now on it holds as much as there is room for. */

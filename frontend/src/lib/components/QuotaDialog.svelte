@@ -1,6 +1,7 @@
 <!-- Sets how many bytes a folder may hold. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
+	import { ApiError } from '$lib/api';
 	import { bytes, unitsOf } from '$lib/format/format';
 	import { shortName } from '$lib/format/names';
 	import { explain } from '$lib/state/explain';
@@ -17,6 +18,10 @@
 	let unit = $state(units[1]!.bytes);
 	let busy = $state(false);
 	let error = $state<string | null>(null);
+	const limit = $derived(amount ? Math.round(amount * unit) : null);
+	/** The limit that the node has refused, because the folder's history is larger. */
+	let refused = $state<number>();
+	const evicts = $derived(refused === limit);
 
 	onMount(async () => {
 		await quotas.load();
@@ -26,21 +31,22 @@
 		amount = present.bytes / unit;
 	});
 
-	async function save(limit: number | null) {
+	async function save(most: number | null) {
 		busy = true;
 		error = null;
 		try {
-			await quotas.set(folder, limit);
+			await quotas.set(folder, most, evicts || undefined);
 			onclose();
 		} catch (e) {
-			error = explain(e);
+			if (e instanceof ApiError && e.kind === 'evicts-history' && most !== null) refused = most;
+			else error = explain(e);
 		}
 		busy = false;
 	}
 
 	function submit(event: SubmitEvent) {
 		event.preventDefault();
-		if (amount) void save(Math.round(amount * unit));
+		if (limit !== null) void save(limit);
 	}
 </script>
 
@@ -56,12 +62,15 @@
 			</select>
 		</div>
 		<p class="hint">{present ? `It uses ${bytes(present.used, settings.units)} now. ` : ''}Uploads beyond the quota are refused. Existing files are kept.</p>
+		{#if evicts}
+			<p class="error" role="alert">The trash and earlier versions of this folder are larger than that. The oldest of them will be deleted for good.</p>
+		{/if}
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	</form>
 	{#snippet actions()}
 		{#if present}<button class="button" disabled={busy} onclick={() => void save(null)}>No limit</button>{/if}
 		<button class="button" onclick={onclose}>Cancel</button>
-		<button class="button primary" form="{id}-form" disabled={busy || !amount}>{busy ? 'Working…' : 'Set the limit'}</button>
+		<button class="button primary" form="{id}-form" disabled={busy || !amount}>{busy ? 'Working…' : evicts ? 'Set it anyway' : 'Set the limit'}</button>
 	{/snippet}
 </Dialog>
 

@@ -19,8 +19,8 @@ class KnownQuotas {
 	}
 
 	/** Sets how many bytes a folder may hold; null: as many as there is room for. */
-	async set(folder: string, bytes: number | null): Promise<void> {
-		await (bytes === null ? api.quotas.clear(folder) : api.quotas.set(folder, bytes));
+	async set(folder: string, bytes: number | null, force?: true): Promise<void> {
+		await (bytes === null ? api.quotas.clear(folder) : api.quotas.set(folder, bytes, force));
 		await this.load();
 	}
 }

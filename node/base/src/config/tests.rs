@@ -272,7 +272,7 @@ fn history_is_kept_for_a_week_unless_a_grace_is_set() {
     let days = |env: &[(&str, &str)]| {
         parse(&[], &[&[("NODE_ID", "n")], env].concat()).ok().map(|config| config.storage.history_days)
     };
-    assert_eq!((days(&[]), days(&[("GC_GRACE_SECS", "3600")])), (Some(7), Some(0)));
+    assert_eq!((days(&[]), days(&[("GC_GRACE_SECS", "3600")])), (Some(30), Some(0)));
     for (text, expected) in
         [("30", Some(30)), ("2 weeks", Some(14)), ("0", Some(0)), ("12h", None), ("40000", None)]
     {

@@ -1,6 +1,7 @@
 //! Locates and verifies chunks, and controls scrub and repair. Healing does not depend on any of it.
 
 mod copies;
+mod shard_check;
 mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Shard;
 use tokio::sync::Semaphore;
 
+use self::shard_check::ShardCheck;
 use self::verify::Verifier;
 use crate::storage::inspection::{StorageLayout, find};
 use crate::storage::{Members, Names, Reader, Storage};
@@ -146,15 +148,22 @@ impl Operations {
         if all && self.handles.roster_status.borrow().roster().is_none() {
             return Err(OperatorError::NotReady(self.handles.roster_status.borrow().reason()));
         }
-        let verifier = Verifier {
+        Ok(self.verifier().start(all, turn))
+    }
+
+    pub(crate) fn spawn_workers(&self) {
+        self.handles.tasks.spawn_worker(ShardCheck::new(self.verifier()));
+    }
+
+    fn verifier(&self) -> Verifier {
+        Verifier {
             most_remembered: self.limits.chunks_remembered,
             handles: self.handles.clone(),
             chunks: self.chunks.clone(),
             names: self.names.clone(),
             reader: self.reader.clone(),
             members: self.members.clone(),
-        };
-        Ok(verifier.start(all, turn))
+        }
     }
 }
 

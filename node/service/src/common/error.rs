@@ -133,6 +133,9 @@ pub enum WriteError {
         /// The head now, if there is one.
         head: Option<Dot>,
     },
+    /// A new or lower quota is smaller than its folder's history.
+    #[error("{folder} has {} of trash and earlier versions, and this quota would destroy the oldest of them", ByteSize(*history))]
+    EvictsHistory { folder: Name, history: u64 },
     /// The cursor of a confirmed operation is no longer valid.
     #[error(
         "the preview is too old, or the machine that made it is down: look at the files again, then repeat this"

@@ -141,6 +141,7 @@ impl Multipart {
             attributes,
             chunk_size: self.writer.chunk_size(),
             oversize: room_limit.and(size),
+            is_open_ended: size.is_none(),
             receipt: None,
         };
         self.records.put(&id, &upload, Durability::Quorum).await?;
@@ -199,17 +200,31 @@ impl Multipart {
         Ok(open)
     }
 
-    /// The parts of the uploads that are still running. It catches up with the other members first.
-    pub(crate) async fn running_parts(&self) -> Result<BTreeSet<Dot>, ReadError> {
+    /// Aborts the uploads that have parts, but no new one for an hour. Returns the parts of all uploads. It catches up with the
+    /// other members first.
+    pub(crate) async fn abort_idle_uploads(self: &Arc<Self>) -> Result<BTreeSet<Dot>, WriteError> {
         let since = UnixMillis(wall_clock().0.saturating_sub(RUNNING_FOR.as_millis() as u64));
-        let mut running = BTreeSet::new();
-        for upload in self.uploads().await? {
-            let parts = self.contents(upload.id).await?;
-            if parts.iter().any(|part| part.created_at > since) {
-                running.extend(parts.iter().map(|part| part.dot));
+        let mut all_parts = BTreeSet::new();
+        for Upload { id, name, .. } in self.uploads().await? {
+            let parts = self.contents(id).await?;
+            if bytes_of(&parts) > 0 && parts.iter().all(|part| part.created_at <= since) {
+                match self.abort_upload(&id).await {
+                    Ok(()) => warn!(%name, "space is short, so an idle upload was aborted"),
+                    Err(error) => warn!(%name, %error, "an idle upload could not be aborted"),
+                }
             }
+            all_parts.extend(parts.iter().map(|part| part.dot));
         }
-        Ok(running)
+        Ok(all_parts)
+    }
+
+    /// The name of the upload whose parts take the most room, and their bytes.
+    pub(crate) async fn largest_upload(&self) -> Result<Option<(Name, u64)>, ReadError> {
+        let mut sizes = Vec::new();
+        for upload in self.uploads().await? {
+            sizes.push((upload.name, bytes_of(&self.contents(upload.id).await?)));
+        }
+        Ok(sizes.into_iter().max_by_key(|(_, bytes)| *bytes))
     }
 
     /// Makes a file of the parts. A repeated request gets the same answer from any node.
@@ -292,6 +307,11 @@ impl Multipart {
         if upload.receipt.is_some() {
             return Err(unknown(id));
         }
+        let size = if let ContentPiece::Announced(size, _) = piece { Some(size) } else { None };
+        self.check_quota(id, &upload.name, number, size).await?;
+        if upload.is_open_ended {
+            self.room_check.admit_open_ended(size.unwrap_or(0)).await?;
+        }
         let room_limit = match upload.oversize {
             Some(bytes) => self.room_check.limit_of_parts(id, bytes).await?,
             None => None,
@@ -321,6 +341,27 @@ impl Multipart {
             return Err(unknown(id));
         }
         Ok(UploadPart { number, size, cid, version, created_at, sums: None })
+    }
+
+    /// Refuses a part with which its upload exceeds a quota. The stored parts are added up only if an estimate does not fit.
+    async fn check_quota(
+        &self,
+        id: UploadId,
+        name: &Name,
+        number: u32,
+        size: Option<u64>,
+    ) -> Result<(), WriteError> {
+        if !self.store.quotas().any() {
+            return Ok(());
+        }
+        if let Some(size) = size
+            && self.admission.admit(name, None, size.saturating_mul(number.into())).await.is_ok()
+        {
+            return Ok(());
+        }
+        let mut others = self.contents(id).await?;
+        others.retain(|part| part.name != id.part(number));
+        self.admission.admit(name, None, bytes_of(&others).saturating_add(size.unwrap_or(0))).await.map(drop)
     }
 
     async fn complete(
@@ -363,6 +404,10 @@ impl Multipart {
 /// Whether a number is that of a part.
 pub const fn is_part(number: u32) -> bool {
     number >= 1 && number <= MAX_PARTS
+}
+
+fn bytes_of(parts: &[Version]) -> u64 {
+    parts.iter().filter_map(|part| part.content.as_ref()).map(|content| content.size).sum()
 }
 
 fn unknown(id: UploadId) -> WriteError {

@@ -4,8 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_api::NewQuota;
+use kepler_base::clock::wall_clock;
 use kepler_catalog::seen::Seen;
 use kepler_records::folder::move_quota;
+use kepler_records::history::agenda::Agenda;
+use kepler_records::history::space;
 use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::quota::{Quota, QuotaLimit};
@@ -44,12 +48,31 @@ impl Quotas {
     }
 
     /// Sets the quota of a folder, or removes it with `None`.
-    pub async fn set_quota(&self, folder: Name, bytes: Option<u64>) -> Result<(), WriteError> {
-        match bytes {
+    pub async fn set_quota(&self, folder: Name, new: Option<NewQuota>) -> Result<(), WriteError> {
+        match new {
             None => self.records.delete::<QuotaLimit>(&folder).await?,
-            Some(bytes) => self.procedures.update(folder, move |_| Ok(Some(QuotaLimit(bytes)))).await?,
+            Some(NewQuota { bytes, force, .. }) => {
+                if !force {
+                    self.check_history_fits(&folder, bytes).await?;
+                }
+                self.procedures.update(folder, move |_| Ok(Some(QuotaLimit(bytes)))).await?;
+            }
         }
         self.refresh_briefly().await;
+        Ok(())
+    }
+
+    /// Refuses a new or lower quota under which history would be evicted.
+    async fn check_history_fits(&self, folder: &Name, bytes: u64) -> Result<(), WriteError> {
+        self.names.catch_up().await?;
+        if self.limits().await?.get(folder).is_some_and(|present| *present <= bytes) {
+            return Ok(());
+        }
+        let counting = space::count(Agenda::default(), vec![folder.clone()], wall_clock());
+        let history = self.procedures.run(counting, None).await?.folders[folder].ordinary;
+        if history > bytes {
+            return Err(WriteError::EvictsHistory { folder: folder.clone(), history });
+        }
         Ok(())
     }
 

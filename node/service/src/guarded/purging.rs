@@ -47,14 +47,15 @@ impl GuardedServices {
 
     /// Destroys versions for good. The purge of a folder goes on while its stream is read, and can be repeated.
     pub async fn purge(&self, request: Request) -> Result<FolderStream, WriteError> {
-        self.purge_unchanged(request, None).await
+        self.purge_unchanged(request, None, false).await
     }
 
-    /// The same. Names that have changed after a position of the change feed stay.
+    /// The same. Names that have changed after a position of the change feed stay. A dry run only lists the names.
     pub async fn purge_unchanged(
         &self,
         mut request: Request,
         since: Option<ChangeCursor>,
+        is_dry_run: bool,
     ) -> Result<FolderStream, WriteError> {
         self.check_not_revoked().await?;
         let (stored, prefix) = match &request.target {
@@ -73,7 +74,7 @@ impl GuardedServices {
             Target::Name(name) | Target::Version(name, _) => self.caller.may(Right::Admin, name),
             Target::Folder(folder) => self.caller.may_all(Right::Admin, folder.as_str()),
         };
-        let mut bounds = Bounds::default();
+        let mut bounds = Bounds { is_dry_run, ..Bounds::default() };
         if !is_admin {
             let (own_request, own) = self.limit_to_own(request).boxed().await?;
             request = own_request;

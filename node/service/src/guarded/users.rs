@@ -28,7 +28,7 @@ impl GuardedServices {
         let new_folders = self.missing_folders(&user.grants).boxed().await?;
         self.make_folders(folders_of(&user.caller().grants)).boxed().await?;
         if quota.is_some() {
-            self.set_quota(user.home.clone(), quota).boxed().await?;
+            self.set_quota(user.home.clone(), quota.map(api::NewQuota::new)).boxed().await?;
         }
         let mut welcome = self.services.keys.accounts.add_user(user, self.caller.id.clone()).boxed().await?;
         welcome.user.new_folders = new_folders;

@@ -42,7 +42,7 @@ impl Purges {
         bounds: Bounds,
         view: PurgeView,
     ) -> Result<FolderStream, WriteError> {
-        info!(?request, caller = %caller.id, "a purge was requested");
+        info!(?request, caller = %caller.id, dry_run = bounds.is_dry_run, "a purge was requested");
         let purge = Purge { base: self.0.clone(), request, caller, bounds, view };
         let (name, missing) = match &purge.request.target {
             Target::Name(name) => (name.clone(), MissingResource::from(name)),
@@ -121,17 +121,25 @@ impl Purge {
     async fn file(self, name: Name, missing: MissingResource) -> Result<FolderStream, WriteError> {
         let base = self.base.clone();
         let (sender, mut progress) = watch::channel((0, 0));
+        let is_dry_run = self.bounds.is_dry_run;
         let procedure =
             purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.bounds);
         let purging = async move {
             let runner = Runner { by: Some(self.caller.id), progress: Some(&sender), ..Runner::default() };
             let purged = self.base.procedures.run_as(procedure, runner).await?;
-            match purged.into_values().next().unwrap_or(Ok(0)) {
+            let Some((name, result)) = purged.into_iter().next() else {
+                return Err(WriteError::NotFound(missing));
+            };
+            match result {
                 Err(Failure::Changed(name)) => {
                     Ok(vec![FolderLine::Kept { name }, FolderLine::Total { done: 0, failed: 0 }])
                 }
                 Err(failure) => Err(failure.into()),
                 Ok(0) => Err(WriteError::NotFound(missing)),
+                Ok(versions) if is_dry_run => Ok(vec![
+                    FolderLine::Listed { name, versions: versions as u64 },
+                    FolderLine::Total { done: 1, failed: 0 },
+                ]),
                 Ok(_) => {
                     self.base.admission.count_history().await;
                     Ok(vec![FolderLine::Total { done: 1, failed: 0 }])
@@ -265,7 +273,14 @@ impl Purge {
                 match purged {
                     // The name has only history that the user does not see, or that is another folder's.
                     Ok(0) => {}
-                    Ok(_) => progress.done += 1,
+                    Ok(versions) => {
+                        progress.done += 1;
+                        lines.extend(
+                            self.bounds
+                                .is_dry_run
+                                .then_some(FolderLine::Listed { name, versions: versions as u64 }),
+                        );
+                    }
                     Err(Failure::Changed(name)) if name.is_folder() => {}
                     Err(Failure::Changed(name)) => lines.push(FolderLine::Kept { name }),
                     Err(failure) => {

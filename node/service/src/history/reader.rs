@@ -22,6 +22,7 @@ use kepler_records::history::trail::{Trail, is_set_aside};
 use kepler_records::history::{Folder, as_of};
 use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_store::{NameHistory, Select};
+use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::typed;
@@ -48,10 +49,13 @@ const UNFINISHED: char = '\u{1}';
 /// Requests that sum up the space of history at the same time. Each holds its whole answer.
 const SUMS_AT_ONCE: usize = 2;
 
+/// The most chunks that a sum compares among the versions of one name.
+const MAX_COMPARED_CHUNKS: u64 = 1 << 20;
+
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// No policy was ever set, so no past versions are kept.
-    #[error("this cluster keeps no history: an admin can turn it on with `kepler history --keep 7d`")]
+    #[error("this cluster keeps no history: an admin can turn it on with `kepler history --keep 30d`")]
     Off,
     /// The text names no point in history.
     #[error("{text:?} is neither a snapshot of {folder} (see `kepler snapshot list`) nor a time: {cause}")]
@@ -146,6 +150,7 @@ enum FolderProbe {
 
 pub struct HistoryReader {
     past: Arc<Past>,
+    files: Arc<crate::storage::Reader>,
     history: Arc<History>,
     moves: FolderMoveLog,
     limits: Limits,
@@ -157,6 +162,7 @@ impl HistoryReader {
         let summing = Semaphore::new(SUMS_AT_ONCE);
         Self {
             past: storage.past.clone(),
+            files: storage.reader.clone(),
             history,
             moves: storage.folder_moves(),
             limits: storage.limits,
@@ -624,12 +630,30 @@ impl HistoryReader {
         mut history: NameHistory,
         is_visible: impl Fn(&PastVersion) -> bool,
     ) -> Result<Usage, ReadError> {
-        let mut usage = Usage::beside(&history.live);
+        let mut usage = Usage::default();
+        let mut chunks_left =
+            if history.live.len() + history.past.len() > 1 { MAX_COMPARED_CHUNKS } else { 0 };
+        for version in &history.live {
+            usage.add_live(self.chunks_within(version, &mut chunks_left).await);
+        }
         loop {
-            history.past.iter().filter(|record| is_visible(record)).for_each(|record| usage.add(record));
+            for past in history.past.iter().filter(|past| is_visible(past)) {
+                usage.add(past, self.chunks_within(&past.version, &mut chunks_left).await);
+            }
             let Some(last) = history.past.last().filter(|_| history.more) else { return Ok(usage) };
             history = self.past.of_name(&history.name, Select::All, Some(last.position()), MAX_BATCH).await?;
         }
+    }
+
+    /// A version's leaves, if they are no more than are `left` and can be listed. Otherwise its root stands for all of it.
+    async fn chunks_within(&self, version: &Version, left: &mut u64) -> Vec<(ChunkId, u64)> {
+        let Some(content) = &version.content else { return Vec::new() };
+        let Ok(mut chunks) = self.files.chunks_of(version, *left).await else {
+            return vec![(content.root, content.size)];
+        };
+        *left -= content.chunks;
+        chunks.retain(|(id, _)| id.codec() == Codec::Raw);
+        chunks
     }
 
     /// The selected names that begin with `prefix`, in order.

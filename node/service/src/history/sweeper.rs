@@ -1,5 +1,6 @@
 //! Runs the sweep of history in the background.
 
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,20 +9,26 @@ use std::time::Duration;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::eviction;
+use kepler_records::history::Folder;
 use kepler_records::history::agenda::Agenda;
 use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
-use kepler_records::history::schedule::{Schedule, Situation, Space};
+use kepler_records::history::policy::Eviction;
+use kepler_records::history::schedule::{Schedule, Situation};
+use kepler_records::history::shortage::{Shortage, Space};
 use kepler_records::history::steady_clock::{ClockPurpose, ClockReading};
+use kepler_records::history::sweep::record_evictions;
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
 use kepler_store::{DatabaseError, Usage};
 use kepler_types::quota::Quota;
 use kepler_types::time::UnixMillis;
+use parking_lot::Mutex;
 use tracing::{debug, info, warn};
 
 use super::counter::{Counter, Recounter};
 use super::drift::{self, TrashCheck};
 use super::object_versions::ObjectVersions;
+use super::size::SizeEstimator;
 use super::{CHECK_EVERY, History, OVERDUE_AFTER};
 use crate::common::steps::step_after;
 use crate::files::multipart::Multipart;
@@ -42,6 +49,7 @@ pub struct Sweeper {
     pub(crate) backup_clock: ClockWatch,
     /// Whether the last check found this node short of space, but only because it stands in for others.
     is_sparing_history: AtomicBool,
+    shortage: Mutex<Shortage>,
 }
 
 impl Sweeper {
@@ -61,6 +69,7 @@ impl Sweeper {
             frees_after,
             backup_clock,
             is_sparing_history: false.into(),
+            shortage: Mutex::default(),
         }
     }
 
@@ -78,10 +87,12 @@ impl Sweeper {
             agenda: Agenda::default(),
             position: 0,
             failed: FailedPasses::default(),
+            unrecorded: BTreeMap::new(),
         });
         let count = Arc::default();
         tasks.spawn_worker(Counter::new(self.base.clone(), self.history.clone(), Arc::clone(&count)));
         tasks.spawn_worker(Recounter::new(self.base.clone(), count));
+        tasks.spawn_worker(SizeEstimator::new(self.base.clone(), self.history.clone()));
         tasks.spawn_worker(TrashCheck::new(self.base.handles.clone()));
     }
 
@@ -108,6 +119,7 @@ impl Sweeper {
         schedule: &mut Schedule,
         agenda: &mut Agenda,
         failed: &mut FailedPasses,
+        unrecorded: &mut BTreeMap<Folder, Eviction>,
     ) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
@@ -139,7 +151,10 @@ impl Sweeper {
         let report = self.run(pass, believed, agenda).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
         let result = match report {
-            Ok(report) => self.follow_up(pass, report).await,
+            Ok(mut report) => {
+                unrecorded.append(&mut report.unrecorded);
+                self.follow_up(pass, report).await
+            }
             Err(error) => {
                 self.base.handles.metrics.history.failed_sweeps.inc();
                 Err(error)
@@ -150,6 +165,7 @@ impl Sweeper {
     }
 
     /// The pass that is due. An eviction frees only what is lacking without the [transient](eviction::is_transient) pieces.
+    /// Idle uploads go before history does.
     async fn next_pass(
         &self,
         schedule: &mut Schedule,
@@ -158,7 +174,7 @@ impl Sweeper {
         let store = &self.base.handles.store;
         let pass = schedule.next(store.now(), situation);
         let Some(Pass::Evict(wanted)) = pass else { return Ok(pass) };
-        let parts = self.multipart.running_parts().await?;
+        let parts = self.multipart.abort_idle_uploads().await?;
         let arriving = store.space().arriving();
         let transient = store.holdings().transient(parts, situation.shortage).await?;
         // Garbage may have been collected between the first measurement and the count.
@@ -189,14 +205,21 @@ impl Sweeper {
         Ok(own_shortage)
     }
 
-    /// Measures the disks, and their [`Space::shortage`].
+    /// Measures the disks, and the [part of their shortage](Shortage::evictable) that is a reason to evict.
     async fn usage_and_shortage(&self) -> Result<(Usage, u64), WriteError> {
         let store = &self.base.handles.store;
         let had_outage = store.disks().has_outage();
         let usage = store.space().usage().await?;
+        let Usage { bytes: used, free, reserve, capacity: disks, is_capped, .. } = usage;
         let has_outage = had_outage || store.disks().has_outage();
-        let capacity = store.space().capacity();
-        Ok((usage, Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage()))
+        let space =
+            Space { used, free, reserve, disks, capacity: store.space().capacity(), is_capped, has_outage };
+        let history = if space.shortage() > 0 { self.base.past.usage("").await?.bytes } else { 0 };
+        let mut shortage = self.shortage.lock();
+        if let Some(bytes) = self.base.room_check.take_refusal() {
+            shortage.note_refusal(store.now(), bytes);
+        }
+        Ok((usage, shortage.evictable(store.now(), space, history)))
     }
 
     async fn run(
@@ -276,6 +299,8 @@ struct Sweep {
     /// Up to where the changed names are known to the agenda.
     position: u64,
     failed: FailedPasses,
+    /// The evictions whose records wait for room.
+    unrecorded: BTreeMap<Folder, Eviction>,
 }
 
 impl Worker for Sweep {
@@ -296,8 +321,15 @@ impl Worker for Sweep {
         let handles = &self.sweeper.base.handles;
         let changed = handles.store.meters().touched.since(&mut self.position);
         drift::update(handles, "sweep", &mut self.agenda, changed);
-        match self.sweeper.sweep_if_due(&mut self.schedule, &mut self.agenda, &mut self.failed).await {
-            Ok(()) if !self.failed.0.is_empty() => Ok(Step::NotDue),
+        let Self { sweeper, schedule, agenda, failed, unrecorded, .. } = self;
+        if !unrecorded.is_empty() {
+            match sweeper.base.procedures.run(record_evictions(unrecorded.clone()), None).await {
+                Ok(()) => unrecorded.clear(),
+                Err(error) => debug!(%error, "deferred the record of an eviction"),
+            }
+        }
+        match sweeper.sweep_if_due(schedule, agenda, failed, unrecorded).await {
+            Ok(()) if !failed.0.is_empty() => Ok(Step::NotDue),
             result => step_after(result),
         }
     }

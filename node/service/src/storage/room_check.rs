@@ -38,6 +38,8 @@ pub struct RoomCheck {
     members: Arc<Members>,
     oversized: Mutex<OversizedUploads>,
     limited_uploads: Mutex<VecDeque<(UploadId, Arc<RoomLimit>)>>,
+    /// The size of the latest save that found no room.
+    refusal: Mutex<Option<u64>>,
 }
 
 impl RoomCheck {
@@ -48,6 +50,7 @@ impl RoomCheck {
             members,
             oversized: Mutex::default(),
             limited_uploads: Mutex::default(),
+            refusal: Mutex::default(),
         }
     }
 
@@ -73,8 +76,27 @@ impl RoomCheck {
         match verdict {
             RoomVerdict::Admitted => Ok(None),
             RoomVerdict::Limited => Ok(Some(RoomLimit::new(&roster, room, bytes))),
-            RoomVerdict::Refused => Err(refusal(&roster, bytes)),
+            RoomVerdict::Refused => {
+                self.note_refusal(bytes);
+                Err(refusal(&roster, bytes))
+            }
         }
+    }
+
+    /// Admits a part of an upload whose whole size is unknown, if it leaves room for other saves.
+    pub async fn admit_open_ended(&self, bytes: u64) -> Result<(), WriteError> {
+        let Some(roster) = self.roster() else { return Ok(()) };
+        if self.chunks.reported_room().is_ample_for(&roster, bytes) {
+            return Ok(());
+        }
+        let Ok(Ok(loads)) = tokio::time::timeout(MEASURED_WITHIN, self.measure()).await else {
+            return Ok(());
+        };
+        if ClusterRoom::new(loads).leaves_room_after(&roster, bytes) {
+            return Ok(());
+        }
+        self.note_refusal(bytes);
+        Err(WriteError::NoRoom)
     }
 
     /// The limit that the parts of an upload of `bytes` share on this node. It begins with the first of them.
@@ -130,8 +152,18 @@ impl RoomCheck {
     /// Notes why an admitted upload, or one of its parts, has failed.
     pub fn note_failure(&self, name: &Name, error: &WriteError) {
         if error.is_lack_of_room() {
-            self.oversized.lock().handle_no_room(name);
+            let announced = self.oversized.lock().handle_no_room(name);
+            self.note_refusal(announced.unwrap_or(UNCHECKED_BYTES));
         }
+    }
+
+    fn note_refusal(&self, bytes: u64) {
+        *self.refusal.lock() = Some(bytes);
+    }
+
+    /// The size of the latest save that found no room since the last call.
+    pub fn take_refusal(&self) -> Option<u64> {
+        self.refusal.lock().take()
     }
 }
 

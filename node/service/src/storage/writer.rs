@@ -9,6 +9,7 @@
 //! | `open_write` | one write from its dot to its publication |
 
 mod clock;
+mod filling;
 mod labels;
 mod open_write;
 mod originals;

@@ -180,7 +180,7 @@ async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_r
         (Right::Write, "", false),
         (Right::Read, "", false),
     ] {
-        let set = as_caller(right, on).set_quota(name("photos/"), Some(1)).await;
+        let set = as_caller(right, on).set_quota(name("photos/"), Some(kepler_api::NewQuota::new(1))).await;
         assert_eq!(set.is_ok(), may, "{right:?} {on}");
     }
     for (right, on, sees) in [

@@ -54,12 +54,12 @@ pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_new_cluster_keeps_a_week_and_health_and_metrics_show_it() {
+async fn a_new_cluster_keeps_30_days_and_health_and_metrics_show_it() {
     let gateway = Gateway::start(Config::default()).await;
     put(&gateway, "a", "first").await;
     put(&gateway, "a", "second").await;
     let history = gateway.node.root.health().await.history.unwrap();
-    assert_eq!((history.versions, history.bytes, history.keep_secs), (1, 5, 7 * DAY.as_secs()));
+    assert_eq!((history.versions, history.bytes, history.keep_secs), (1, 5, 30 * DAY.as_secs()));
     assert!(
         wall_clock().0 - history.reaches_back_to.0 < DAY.as_millis() as u64,
         "it begins with the cluster"
@@ -171,10 +171,29 @@ async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
 }
 
 #[tokio::test]
+async fn the_size_of_history_leaves_out_what_current_files_have_and_a_dry_run_purges_nothing() {
+    let gateway = Gateway::on(TestNode::ready_with(&[("CHUNK_SIZE_MB", "1")]).await, Config::default()).await;
+    let root = &gateway.node.root;
+    for end in ["one", "two", "end"] {
+        put(&gateway, "image", &("x".repeat(1 << 20) + end)).await;
+    }
+    let usage = async || root.history_usage(&folder("/"), 0).await.unwrap()[0].bytes;
+    assert_eq!(usage().await, 6);
+    let is_small =
+        async || root.health().await.history.unwrap().unique_bytes.is_some_and(|it| (6..1_000).contains(&it));
+    until("only the ends and the manifests count", is_small).await;
+
+    let request = Request { target: Target::Name(name("image")), scope: Scope::All, bypass: false };
+    let lines: Vec<_> = root.purge_unchanged(request, None, true).await.unwrap().collect().await;
+    assert_eq!(lines[0], FolderLine::Listed { name: name("image"), versions: 3 });
+    assert_eq!((usage().await, gateway.get("/v1/files/image").await.status), (6, 200));
+}
+
+#[tokio::test]
 async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
     let gateway = Gateway::start(Config::default()).await;
     let (root, text) = (&gateway.node.root, "x".repeat(400));
-    root.set_quota(name("q/"), Some(1_000)).await.unwrap();
+    root.set_quota(name("q/"), Some(kepler_api::NewQuota::new(1_000))).await.unwrap();
     for letter in ["a", "b"] {
         put(&gateway, "q/a", &letter.repeat(400)).await;
     }

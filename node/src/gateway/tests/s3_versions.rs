@@ -358,7 +358,7 @@ async fn a_bucket_over_its_quota_can_delete_its_current_version() {
     let s3 = S3::root(&gateway);
     s3.put("/b/k", "the larger one").await;
     let id = s3.put("/b/k", "small").await;
-    gateway.node.root.set_quota("b/".parse().unwrap(), Some(1)).await.unwrap();
+    gateway.node.root.set_quota("b/".parse().unwrap(), Some(kepler_api::NewQuota::new(1))).await.unwrap();
     until("the quota applies", async || {
         gateway.node.root.quotas().await.unwrap().iter().any(|quota| quota.used > quota.bytes)
     })

@@ -26,6 +26,7 @@ const NEED_DATABASE: &[&str] = &[
     "fast-writes",
     "gauges",
     "history-count",
+    "history-size",
     "history-sweep",
     "inventory",
     "member-loads",

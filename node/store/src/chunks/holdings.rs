@@ -3,6 +3,7 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
+mod only_past;
 mod pages;
 mod rest;
 mod summing;

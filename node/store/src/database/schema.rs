@@ -40,8 +40,10 @@ pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
     }
     let mode: String = connection.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     debug_assert!(mode == "wal" || mode == "memory");
+    // Small files are rows. Without `secure_delete`, a purged one would stay in free pages, and in every copy of them.
     connection.execute_batch(&format!(
         "PRAGMA synchronous = FULL;
+         PRAGMA secure_delete = ON;
          PRAGMA journal_size_limit = {WAL_LIMIT};
          PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES};
          PRAGMA cache_size = -{WRITER_CACHE_KIB};"

@@ -361,7 +361,7 @@ endpoint! {
 endpoint! {
     /// Sets a folder's quota.
     ///
-    /// This needs the `admin` permission on the folder.
+    /// This needs the `admin` permission on the folder. A new or lower quota that the folder's history exceeds needs `force`.
     pub struct SetQuota {
         /// The folder's name, which ends in a slash.
         pub name: Name,

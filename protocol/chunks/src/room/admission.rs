@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use kepler_api::headroom;
 use kepler_catalog::roster::Roster;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
@@ -114,11 +115,11 @@ impl OversizedUploads {
         if bytes > room.largest_file(roster) { RoomVerdict::Limited } else { RoomVerdict::Admitted }
     }
 
-    /// An upload to `name` has run out of room.
-    pub fn handle_no_room(&mut self, name: &Name) {
-        if let Some(attempt) = self.0.iter_mut().find(|attempt| attempt.name == *name) {
-            attempt.has_failed = true;
-        }
+    /// An upload to `name` has run out of room. Returns its size, if it was known to exceed the room.
+    pub fn handle_no_room(&mut self, name: &Name) -> Option<u64> {
+        let attempt = self.0.iter_mut().find(|attempt| attempt.name == *name)?;
+        attempt.has_failed = true;
+        Some(attempt.bytes)
     }
 }
 
@@ -141,6 +142,22 @@ impl ClusterRoom {
     /// Whether the members that have reported are likely to take `bytes` of new content.
     pub fn fits_new_content(&self, roster: &Roster, bytes: u64) -> bool {
         Some(bytes) <= self.new_content(roster)
+    }
+
+    /// Whether `bytes` of new content [leave room](Self::leaves_room_after) whatever the members' sizes are.
+    pub fn is_ample_for(&self, roster: &Roster, bytes: u64) -> bool {
+        self.fits_new_content(roster, bytes.saturating_add(headroom(u64::MAX)))
+    }
+
+    /// Whether half of the headroom stays free for other saves after `bytes` of new content. Silence proves no lack of room.
+    pub fn leaves_room_after(&self, roster: &Roster, bytes: u64) -> bool {
+        let members = roster.members.keys();
+        let spare = |node: &NodeId| {
+            let room =
+                self.loads.get(node).and_then(|load| load.room).unwrap_or(roster.members[node].capacity);
+            (*node, room.saturating_sub(headroom(self.size(roster, node)) / 2))
+        };
+        Self::of_free_bytes(members.map(spare).collect()).fits_new_content(roster, bytes)
     }
 
     /// The most bytes of new content that they are likely to take.
@@ -212,6 +229,13 @@ mod tests {
         assert!(admits(&mut uploads, NOW, &[10; 3], "a", 50), "the first attempt may have been interrupted");
         uploads.handle_no_room(&"a".parse().unwrap());
         uploads
+    }
+
+    #[test]
+    fn an_upload_of_unknown_size_leaves_half_of_the_headroom() {
+        let fits = |free: &[u64], size| room(free).leaves_room_after(&roster(), size * GB);
+        assert!(fits(&[5, 5, 0], 2) && !fits(&[5, 5, 0], 3));
+        assert!(fits(&[0], 3), "the silent members may have room");
     }
 
     #[test]

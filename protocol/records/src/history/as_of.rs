@@ -234,23 +234,23 @@ pub fn was_moved(past_version: &PastVersion) -> bool {
 pub struct Usage {
     /// Earlier versions.
     pub versions: u64,
-    /// The sizes of their distinct contents, without those that are live here or have moved to another name.
+    /// The sizes of their distinct chunks, without those of a version that is live here or has moved to another name.
     pub bytes: u64,
     counted: BTreeSet<ChunkId>,
 }
 
 impl Usage {
-    /// The usage of a name with these live versions and no past.
-    pub fn beside(live: &[Version]) -> Self {
-        let counted = live.iter().filter_map(|version| Some(version.content.as_ref()?.root)).collect();
-        Self { counted, ..Self::default() }
+    /// Takes the chunks of a live version, with their sizes. They come before all past ones.
+    pub fn add_live(&mut self, chunks: Vec<(ChunkId, u64)>) {
+        self.counted.extend(chunks.into_iter().map(|(id, _)| id));
     }
 
-    pub fn add(&mut self, past_version: &PastVersion) {
-        let Some(content) = &past_version.version.content else { return };
-        self.versions += 1;
-        if self.counted.insert(content.root) && !was_moved(past_version) {
-            self.bytes = self.bytes.saturating_add(content.size);
+    pub fn add(&mut self, past_version: &PastVersion, chunks: Vec<(ChunkId, u64)>) {
+        self.versions += u64::from(past_version.version.content.is_some());
+        for (id, size) in chunks {
+            if self.counted.insert(id) && !was_moved(past_version) {
+                self.bytes = self.bytes.saturating_add(size);
+            }
         }
     }
 }
@@ -441,11 +441,20 @@ pub(crate) mod tests {
 
     #[test]
     fn usage_counts_content_that_only_history_holds_once() {
-        let mut usage = Usage::beside(&[version(9, "live")]);
-        for (text, why) in
-            [("live", Why::Replaced), ("gone", moved()), ("twice", Why::Deleted), ("twice", Why::Replaced)]
-        {
-            usage.add(&past_version(1, 2, text, why));
+        let chunks = |text: &str| {
+            text.split(' ')
+                .map(|word| (ChunkId::of(Codec::Raw, word.as_bytes()), word.len() as u64))
+                .collect()
+        };
+        let mut usage = Usage::default();
+        usage.add_live(chunks("live"));
+        for (text, why) in [
+            ("live", Why::Replaced),
+            ("gone", moved()),
+            ("live twice", Why::Deleted),
+            ("twice gone", Why::Replaced),
+        ] {
+            usage.add(&past_version(1, 2, text, why), chunks(text));
         }
         assert_eq!((usage.versions, usage.bytes), (4, 5));
     }

@@ -75,6 +75,8 @@ pub struct Bounds {
     pub previewed: Option<Arc<PreviewedWrites>>,
     /// Only the past versions that these moves have brought into the target folder. The names are their old ones.
     pub moved_in: Option<Arc<FolderMoves>>,
+    /// The versions are counted and checked, and nothing is changed.
+    pub is_dry_run: bool,
 }
 
 /// The number of versions of a name that were destroyed, or why none was.
@@ -103,6 +105,9 @@ pub fn purge_within(
                 }
                 let before = results.remove(&name).unwrap_or(Ok(0));
                 results.insert(name, before.and_then(|before: usize| Ok(before + plan?.dots().count())));
+            }
+            if purge.bounds.is_dry_run {
+                break;
             }
             // Further rounds would take the purge's own writes for changes.
             purge.bounds.previewed = None;
@@ -197,6 +202,9 @@ impl Purge {
             self.total += plan.dots().count() as u64;
             let prepared = self.prepare(&mandate, &name, &mut plan).await?;
             plans.push((name, prepared.map(|()| plan)));
+        }
+        if self.bounds.is_dry_run {
+            return Ok(plans);
         }
         // A version that was live until now may have got into a snapshot or been locked meanwhile.
         if plans.iter().any(|(_, plan)| plan.as_ref().is_ok_and(|plan| !plan.is_covered)) {
@@ -371,6 +379,9 @@ impl Purge {
                 let current = timeline.live.iter().filter(|v| !walk.is_older() && dots.contains(&v.dot));
                 live.extend(current.map(|version| (name.clone(), version.dot)));
             }
+        }
+        if self.bounds.is_dry_run {
+            return Ok(());
         }
         plan.is_covered &= live.is_empty();
         for (name, marks) in marks {

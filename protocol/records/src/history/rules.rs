@@ -18,7 +18,7 @@ use super::object_version::{Chain, Write};
 use super::policy::{Keep, Policies};
 use super::restore_point::RestorePoint;
 use super::snapshot::Snapshot;
-use super::thinning::{Cause, PER_DAY, Span, kept_until, surplus};
+use super::thinning::{Cause, PER_DAY, Span, kept_until, newest, surplus};
 use super::timeline::Timeline;
 use super::{DAY, Folder, SKEW, ancestors, earlier, floor, later};
 use crate::procedure::{Calls, Stop};
@@ -60,8 +60,8 @@ pub enum Verdict {
         until: UnixMillis,
         /// From when on a full disk or a quota may evict it.
         evictable_from: UnixMillis,
-        /// Whether it goes before any other when space is short; see [`surplus`].
-        is_surplus: bool,
+        /// From when on it goes before any other when space is short; see [`surplus`] and [`newest`].
+        surplus_from: UnixMillis,
     },
 }
 
@@ -223,12 +223,12 @@ impl Case<'_> {
         let targets = ancestors(name.as_str()).chain([name.as_str()]);
         let points = targets.filter_map(|target| self.rules.restore_points.get(target)).flatten();
         let points: Vec<UnixMillis> = points.map(|point| point.key.at).collect();
-        let mut thinned =
-            spans.iter().zip(kept_until(&spans, self.keep.keep, &points)).zip(surplus(&spans, &points));
+        let kinds = surplus(&spans, &points).into_iter().zip(newest(&spans));
+        let mut thinned = spans.iter().zip(kept_until(&spans, self.keep.keep, &points)).zip(kinds);
         let verdict = |past_version: &PastVersion| {
             let thinned = if past_version.end().is_some() { thinned.next() } else { None };
-            let (ended, until, is_surplus) = thinned
-                .and_then(|((span, until), is_surplus)| Some((span.end?.0, until, is_surplus)))
+            let (ended, until, (is_surplus, is_newest)) = thinned
+                .and_then(|((span, until), kinds)| Some((span.end?.0, until, kinds)))
                 .unwrap_or_default();
             self.pin(past_version, time.agreed).unwrap_or_else(|| {
                 let safe_until = self.safe_until(past_version, time);
@@ -243,11 +243,10 @@ impl Case<'_> {
                     self.removed_at(past_version).map_or(until, |at| until.max(later(at, self.keep.keep)));
                 let needed = witness.filter(|_| !minimum.is_zero()).map_or(ended, |day| day.max(ended));
                 let evictable_from = later(needed, minimum).max(safe_until);
-                Verdict::Ordinary {
-                    until,
-                    evictable_from,
-                    is_surplus: is_surplus && safe_until <= time.agreed,
-                }
+                let surplus_from = if is_surplus { safe_until } else { until };
+                let is_spared = is_newest && !self.is_older && !keep.is_zero();
+                let until = if is_spared { until.max(later(ended, keep)) } else { until };
+                Verdict::Ordinary { until, evictable_from, surplus_from }
             })
         };
         past.iter().map(verdict).collect()
@@ -261,8 +260,8 @@ impl Case<'_> {
             match *verdict {
                 Verdict::Pinned { until } => times.extend(until),
                 Verdict::InBackup => {}
-                Verdict::Ordinary { until, evictable_from, .. } => {
-                    times.extend([until, evictable_from, self.safe_until(past_version, time)]);
+                Verdict::Ordinary { until, evictable_from, surplus_from } => {
+                    times.extend([until, evictable_from, surplus_from]);
                 }
             }
         }

@@ -53,31 +53,6 @@ impl Effort {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-pub struct Space {
-    /// The bytes that it can still store.
-    pub room: u64,
-    /// The size of its disks that are in use.
-    pub disks: u64,
-    /// `CAPACITY`, if it is set.
-    pub capacity: Option<u64>,
-    /// Whether a disk was out of use at any time during the measurement.
-    pub has_outage: bool,
-}
-
-impl Space {
-    /// The bytes that the node wants evicted. It aims at a twentieth of its space.
-    pub fn shortage(self) -> u64 {
-        // The measurement leaves out a disk that is out of use. That disk may return, and evicted history would not.
-        if self.has_outage {
-            return 0;
-        }
-        // A `CAPACITY` far above the disks would ask for more headroom than they have when empty.
-        let size = self.capacity.map_or(self.disks, |capacity| capacity.min(self.disks));
-        kepler_api::headroom(size).saturating_sub(self.room)
-    }
-}
-
 /// What a node knows when it decides on a pass.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation<'a> {
@@ -89,7 +64,7 @@ pub struct Situation<'a> {
     pub has_changes: bool,
     /// The live and past versions that it has.
     pub versions: u64,
-    /// Its [`Space::shortage`].
+    /// The bytes that it [may evict](super::shortage::Shortage::evictable).
     pub shortage: u64,
     /// Whether a folder [has history to evict](kepler_types::quota::Quota::has_history_to_evict).
     pub is_over_quota: bool,
@@ -275,21 +250,6 @@ mod tests {
         assert_eq!(schedule.next(second(60), short(100)), None);
         assert_eq!(schedule.next(second(60), short(150)), Some(Pass::Evict(30)));
         assert_eq!(schedule.next(second(3_600), short(100)), Some(Pass::Evict(100)));
-    }
-
-    #[test]
-    fn a_node_wants_a_twentieth_of_its_space_unless_a_disk_is_out_of_use() {
-        let space = Space { room: 10, disks: 1_000, capacity: None, has_outage: false };
-        for (space, expected) in [
-            (space, 40),
-            (Space { room: 50, ..space }, 0),
-            (Space { room: 0, disks: u64::MAX, ..space }, 10 << 30),
-            (Space { capacity: Some(400), ..space }, 10),
-            (Space { capacity: Some(u64::MAX), ..space }, 40),
-            (Space { has_outage: true, ..space }, 0),
-        ] {
-            assert_eq!(space.shortage(), expected, "{space:?}");
-        }
     }
 
     #[test]

@@ -201,7 +201,8 @@ fn would_pin(case: &Case<'_>, version: &Version) -> bool {
 /// How readily an ordinary past version goes when space is short.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Urgency {
-    /// It has expired, or a long series has it beyond one version an hour. It goes first, and shortens no reach.
+    /// It has expired, is kept only as one of the newest, or a long series has it beyond one version an hour. It goes first,
+    /// and shortens no reach.
     Surplus,
     /// It is older than its policy's minimum.
     Evictable,
@@ -212,9 +213,9 @@ pub(super) enum Urgency {
 impl Urgency {
     /// `None` if the version is pinned, or a backup holds it.
     pub fn of(verdict: Verdict, now: UnixMillis) -> Option<Self> {
-        let Verdict::Ordinary { until, evictable_from, is_surplus } = verdict else { return None };
+        let Verdict::Ordinary { evictable_from, surplus_from, .. } = verdict else { return None };
         Some(match () {
-            () if is_surplus || until <= now => Self::Surplus,
+            () if surplus_from <= now => Self::Surplus,
             () if evictable_from <= now => Self::Evictable,
             () => Self::Protected,
         })

@@ -15,6 +15,7 @@ use kepler_types::record::{self, Scan, StoredRecord, Undecodable};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, head};
 
+pub use self::eviction::record_evictions;
 use super::agenda::Agenda;
 use super::bucket::bucket_of;
 use super::ledger::{AT_ONCE, Finding, Ledger, RangeSize, Revision, earliest};
@@ -24,7 +25,7 @@ use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
 };
 use super::object_version::{Chain, Protection, Versioning};
-use super::policy::FolderEviction;
+use super::policy::{Eviction, FolderEviction};
 use super::restore_point::{RestorePoint, restore_point_lifetime};
 use super::rules::{COST_OF_QUERY, Case, Mandate, Verdict};
 use super::snapshot::Snapshot;
@@ -87,6 +88,8 @@ pub struct Report {
     pub ended: u64,
     /// The bytes that it has evicted.
     pub bytes: u64,
+    /// The evictions that the full disks could not record. The caller [repeats that](record_evictions).
+    pub unrecorded: BTreeMap<Folder, Eviction>,
     /// The objects and versions that lifecycle rules have expired.
     pub expired_objects: u64,
     /// When the next of the things that it has kept is due.

@@ -440,6 +440,7 @@ fn lifecycle_rules_remove_noncurrent_versions_and_abort_uploads() {
             attributes,
             chunk_size: 1,
             oversize: None,
+            is_open_ended: false,
             receipt: None,
         };
         world.perform(Call::put(&UploadId(id), &upload, Precondition::None).unwrap()).unwrap();

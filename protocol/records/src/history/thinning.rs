@@ -1,12 +1,14 @@
 //! Which versions of a name are kept as they age.
 //!
-//! Every version is kept for the whole policy, and only quick successive saves by one key are thinned. So these stay:
+//! Every version is kept for the whole policy, and only quick successive saves by one key are thinned. While there is room,
+//! thinning spares a name's [`newest`] versions. These stay in any case:
 //!
 //! - a version that was current for ten minutes or longer;
 //! - the first version of a file, the last one before a delete or move, and one that another key ended. A journal does such
 //!   things all the time, so only the first [`PER_DAY`] of each kind in a day count. A move to a new name is a kind of its own,
 //!   so that an editor's backups do not crowd it out;
-//! - the last version before the name's latest overwrite, delete, move and change of key.
+//! - the last version before the name's latest overwrite, delete, move and change of key;
+//! - the versions before and after a save that halved the size: the first such save of each day, and the latest.
 //!
 //! For the rest, time is cut into minutes for the last hour, hours for two days, then days. An interval keeps the version that
 //! was current when it began or, if there was none, the first one written in it. The last ten versions stay for an hour.
@@ -31,6 +33,10 @@ const TIERS: [(Duration, Duration); 3] =
 /// So many of a name's latest versions are kept for an hour.
 const LATEST: usize = 10;
 
+/// So many of a name's latest versions are kept for the whole policy while there is room, up to so many bytes.
+pub const NEWEST: usize = 200;
+const NEWEST_BYTES: u64 = 1 << 30;
+
 /// A version that was current for this long is no quick save.
 pub const LASTING: Duration = Duration::from_secs(10 * MINUTE.as_secs());
 
@@ -48,6 +54,8 @@ pub struct Span {
     pub began: UnixMillis,
     /// When and how it ended, unless it is live.
     pub end: Option<(UnixMillis, Cause)>,
+    /// Bytes.
+    pub size: u64,
     /// Whether it is the first version of its file.
     pub is_first: bool,
     /// Whether another key ended it than the one that wrote it.
@@ -59,7 +67,8 @@ pub struct Span {
 impl Span {
     pub fn live(version: &Version) -> Self {
         let is_first = version.file() == version.dot;
-        Self { began: version.created_at, end: None, is_first, is_taken_over: false, is_renamed: false }
+        let size = version.content.as_ref().map_or(0, |content| content.size);
+        Self { began: version.created_at, end: None, size, is_first, is_taken_over: false, is_renamed: false }
     }
 
     fn ended_by(&self, cause: Cause) -> bool {
@@ -106,6 +115,17 @@ pub fn kept_until(spans: &[Span], keep: Duration, restore_points: &[UnixMillis])
         until[index] = until[index].max(time);
     }
     until
+}
+
+/// Which of a name's `spans` are the latest [`NEWEST`] past ones. They outlast [`kept_until`] unless space is short.
+pub fn newest(spans: &[Span]) -> Vec<bool> {
+    let mut newest = vec![false; spans.len()];
+    let mut bytes = 0_u64;
+    for (index, _) in Series::new(spans).newest_first().take(NEWEST) {
+        bytes = bytes.saturating_add(spans[index].size);
+        newest[index] = bytes <= NEWEST_BYTES && !Bug::ThinsByClock.is_planted();
+    }
+    newest
 }
 
 /// Which of a name's `spans` go first when space is short: those that a long series has beyond one for each hour.
@@ -177,6 +197,21 @@ impl<'a> Series<'a> {
             .into_iter()
             .flat_map(|is_of_kind| self.first_of_each_day(is_of_kind).into_values().flatten())
             .chain(latest)
+            .chain(self.around_halvings())
+    }
+
+    /// The smaller version of each pair stays too, because only it shows the next sweep that the size was halved.
+    fn around_halvings(&self) -> impl Iterator<Item = usize> {
+        let is_halving = |pair: &&[usize]| {
+            let (before, after) = (&self.spans[pair[0]], &self.spans[pair[1]]);
+            before.end == Some((after.began, Cause::Replaced)) && after.size < before.size / 2
+        };
+        let halvings = || self.order.windows(2).filter(is_halving);
+        let mut days = BTreeMap::new();
+        for pair in halvings() {
+            days.entry(floor(self.spans[pair[1]].began, DAY)).or_insert(pair);
+        }
+        days.into_values().chain(halvings().next_back()).flatten().copied()
     }
 
     /// The first [`PER_DAY`] spans of a kind, by the start of the day on which they began.

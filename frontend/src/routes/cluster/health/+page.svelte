@@ -107,7 +107,7 @@
 				<dd>
 					{count(live.status?.files ?? 0)}
 					{#if live.health?.history && session.seesHistory}
-						<a class="history" href={historyHref('')}>History: {bytes(live.health.history.bytes, unit)}</a>
+						<a class="history" href={historyHref('')}>History: {bytes(live.health.history.unique_bytes ?? live.health.history.bytes, unit)}</a>
 					{/if}
 				</dd>
 			</div>

@@ -18,7 +18,7 @@ pub struct StorageConfig {
 
 pub fn read(reader: &mut Reader) -> StorageConfig {
     // A founder that sets `GC_GRACE_SECS` expects deleted data to be gone after that time.
-    let default_history_days = if reader.source("GC_GRACE_SECS").is_some() { "0" } else { "7" };
+    let default_history_days = if reader.source("GC_GRACE_SECS").is_some() { "0" } else { "30" };
     StorageConfig {
         replication_factor: declare(reader, "REPLICATION_FACTOR")
             .help(
@@ -47,7 +47,7 @@ pub fn read(reader: &mut Reader) -> StorageConfig {
         history_days: declare(reader, "HISTORY_DAYS")
             .help(
                 "Days for which replaced and deleted files can be restored; read only when the cluster is \
-                 founded, and changed later with `kepler history` [default: 7, or 0 if GC_GRACE_SECS is set]",
+                 founded, and changed later with `kepler history` [default: 30, or 0 if GC_GRACE_SECS is set]",
             )
             .computed_default(default_history_days)
             .parse(|text| parse::duration(text, DAY, 0..=MAX_HISTORY_DAYS.into()))

@@ -32,6 +32,9 @@ use crate::{ReadError, VerifyStream};
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
+/// How long a comparison in the background rests after each [`PROGRESS_EVERY`] of work.
+const BACKGROUND_REST: Duration = Duration::from_secs(3);
+
 /// Findings that are rechecked together.
 const BATCH: usize = 256;
 
@@ -73,6 +76,21 @@ impl Verifier {
             let _until_dropped = &run;
             receiver.poll_recv(cx)
         }))
+    }
+
+    /// Compares the shards of all reachable members at a slow pace, and has the wrong ones replaced.
+    pub async fn compare_shards(&self) -> anyhow::Result<()> {
+        let (lines, mut receiver) = mpsc::channel(64);
+        let comparing = async {
+            let mut run = Run { rest: BACKGROUND_REST, ..Run::new(self, true, lines) };
+            run.merge(&mut run.ask_members()).await
+        };
+        // Repair deals with the other findings by itself.
+        let discarding = async { while receiver.recv().await.is_some() {} };
+        match tokio::join!(comparing, discarding).0 {
+            Err(AbortReason::Failed(error)) => Err(error),
+            Ok(()) | Err(AbortReason::ClientLeft) => Ok(()),
+        }
     }
 }
 
@@ -133,6 +151,8 @@ struct Run<'a> {
     /// Chunks that have a fault if a file needs them; at most [`Verifier::most_remembered`].
     in_doubt: BTreeSet<ChunkId>,
     told: Instant,
+    /// The pause after each progress line.
+    rest: Duration,
 }
 
 impl<'a> Run<'a> {
@@ -149,14 +169,18 @@ impl<'a> Run<'a> {
             bad: BTreeMap::new(),
             in_doubt: BTreeSet::new(),
             told: Instant::now(),
+            rest: Duration::ZERO,
         }
     }
 
-    async fn run(&mut self) -> Result<(), AbortReason> {
+    fn ask_members(&self) -> BTreeMap<NodeId, Copies> {
         let Verifier { handles, members, .. } = self.parts;
         let asked = if self.all { members.reachable() } else { [handles.me].into() };
-        let mut nodes: BTreeMap<NodeId, Copies> =
-            asked.into_iter().map(|node| (node, Copies::of(node, members.clone(), &handles.tasks))).collect();
+        asked.into_iter().map(|node| (node, Copies::of(node, members.clone(), &handles.tasks))).collect()
+    }
+
+    async fn run(&mut self) -> Result<(), AbortReason> {
+        let mut nodes = self.ask_members();
         let away = self.away(&nodes);
         self.merge(&mut nodes).await?;
         self.settle().await?;
@@ -195,6 +219,7 @@ impl<'a> Run<'a> {
         if self.told.elapsed() < PROGRESS_EVERY {
             return Ok(());
         }
+        tokio::time::sleep(self.rest).await;
         self.told = Instant::now();
         let VerifyTotal { chunks, copies, bytes, .. } = self.total;
         self.tell(VerifyLine::Progress { chunks, copies, bytes }).await

@@ -33,6 +33,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::clock::Clock;
+use super::filling::FillTurns;
 use super::originals::{Originals, StoredChunk};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
@@ -81,6 +82,7 @@ pub struct Backend {
     /// Notified when copies are added to the replication queue.
     pub queue_grew: Arc<Notify>,
     pub(super) clock: Clock,
+    fill_turns: FillTurns,
 }
 
 impl Backend {
@@ -92,7 +94,15 @@ impl Backend {
         queue_grew: Arc<Notify>,
     ) -> Self {
         let originals = Arc::new(Originals::new(names, chunks.clone(), handles.store.clone()));
-        Self { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock: Clock::default() }
+        Self {
+            handles: handles.clone(),
+            catalog,
+            chunks,
+            originals,
+            queue_grew,
+            clock: Clock::default(),
+            fill_turns: FillTurns::new(),
+        }
     }
 
     /// The deadline of a write whose last byte has just arrived.
@@ -254,7 +264,7 @@ impl OpenWrite {
         mut admitted: Option<&mut WriteGrant>,
     ) -> Result<StoredContent, WriteError> {
         let source = pieces.whole_source();
-        let mut leaves = pin!(pieces.leaves());
+        let mut leaves = pin!(pieces.leaves(self.backend.fill_turns.reader()));
         let mut kept = Vec::new();
         let mut ended = false;
         let mut builder = Builder::default();

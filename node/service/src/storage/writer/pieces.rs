@@ -15,6 +15,7 @@ use kepler_types::manifest::{LeafRead, Walk};
 use kepler_types::name::Name;
 use kepler_types::version::{Content, Dot};
 
+use super::filling::PacedReader;
 use super::originals::{Original, Originals, StoredChunk};
 use crate::{Body, ContentPiece, Description, ReadError, WriteError};
 
@@ -192,14 +193,14 @@ impl Pieces {
     }
 
     /// The file, leaf by leaf. Waiting for the next leaf is cancel safe.
-    pub(super) fn leaves(self) -> impl Stream<Item = Result<Next, WriteError>> + Send {
-        stream::try_unfold(
-            self,
-            |mut pieces| async move { Ok(pieces.next().await?.map(|next| (next, pieces))) },
-        )
+    pub(super) fn leaves(self, reader: PacedReader) -> impl Stream<Item = Result<Next, WriteError>> + Send {
+        stream::try_unfold((self, reader), |(mut pieces, mut reader)| async move {
+            reader.end_turn();
+            Ok(pieces.next(&mut reader).await?.map(|next| (next, (pieces, reader))))
+        })
     }
 
-    async fn next(&mut self) -> Result<Option<Next>, WriteError> {
+    async fn next(&mut self, reader: &mut PacedReader) -> Result<Option<Next>, WriteError> {
         loop {
             let Some(chunker) = &mut self.chunker else { return Ok(None) };
             if let Some(leaf) = chunker.cut(&mut self.bytes) {
@@ -208,7 +209,7 @@ impl Pieces {
             let is_last = self.rest.len() == 1;
             match self.rest.front_mut() {
                 None => return Ok(self.chunker.take().and_then(Chunker::finish).map(Next::New)),
-                Some(ResolvedPiece::Bytes(_, body)) => match body.next().await {
+                Some(ResolvedPiece::Bytes(_, body)) => match reader.next(body, chunker.buffered()).await {
                     Some(piece) => self.bytes = piece?,
                     None => drop(self.rest.pop_front()),
                 },

@@ -76,6 +76,38 @@ async fn history_that_may_be_evicted_refuses_no_write_and_is_cut_to_the_quota() 
 }
 
 #[tokio::test]
+async fn a_new_or_lower_quota_that_history_exceeds_needs_force() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    for number in 0..3 {
+        api.put(&format!("q/{number}"), &content(number)).await;
+        api.delete(&format!("q/{number}")).await;
+    }
+    let set = async |bytes: u64, force: bool| {
+        api.send("PUT /v1/quotas/q/", &json!({ "bytes": bytes, "force": force }).to_string()).await
+    };
+    assert_eq!(set(1_199, false).await.problem(), p(409, "evicts-history"));
+    api.set_quota("q/", 1_200).await;
+    assert_eq!(set(1_000, false).await.problem(), p(409, "evicts-history"));
+    assert_eq!((set(1_000, true).await.status, api.quota().await.bytes), (204, 1_000));
+    api.set_quota("q/", 1_100).await;
+}
+
+#[tokio::test]
+async fn the_parts_of_an_upload_count_against_a_quota() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.set_quota("q/", 1_000).await;
+    let upload = api.send("POST /v1/uploads", r#"{"name": "q/film"}"#).await.json();
+    let mut statuses = Vec::new();
+    for number in [1, 9, 9, 3] {
+        let request = format!("PUT /v1/uploads/{}/{number}", text(&upload["id"]));
+        statuses.push(api.send(&request, &content(number)).await.status);
+    }
+    assert_eq!(statuses, [200, 200, 200, 507]);
+}
+
+#[tokio::test]
 async fn a_restore_needs_room_only_for_what_it_adds_in_the_end() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);

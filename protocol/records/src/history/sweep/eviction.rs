@@ -18,7 +18,7 @@ use crate::history::space::{Load, Scales, Urgency, largest_first, payer_of, shar
 use crate::history::timeline::PastQuery;
 use crate::history::walk::Walk;
 use crate::history::{Folder, FolderKey, earlier};
-use crate::procedure::Stop;
+use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{scan, update};
 
 /// The attempts to record an eviction on a full disk.
@@ -217,25 +217,40 @@ impl Sweep {
     }
 
     /// Shortens the reach of a folder before versions go, so that a restore does not take an evicted file for a new one.
-    async fn announce(&self, pressure: &Pressure, folder: Folder, horizon: UnixMillis) -> Result<(), Stop> {
+    async fn announce(
+        &mut self,
+        pressure: &Pressure,
+        folder: Folder,
+        horizon: UnixMillis,
+    ) -> Result<(), Stop> {
+        let eviction = Eviction { horizon, at: self.now() };
         for _ in 0..ANNOUNCEMENTS {
-            match (self.shorten_reach(folder.clone(), horizon).await, pressure) {
+            match (shorten_reach(&self.calls, folder.clone(), eviction).await, pressure) {
                 // Ends the pass if the majority is gone.
                 (Err(Stop::Call(_)), Pressure::Disk(_)) => sync(&self.calls).await?,
                 (announced, _) => return announced,
             }
         }
         // A disk that is too full for this write still needs the space that the eviction frees.
+        self.report.unrecorded.insert(folder, eviction);
         Ok(())
     }
+}
 
-    async fn shorten_reach(&self, folder: Folder, horizon: UnixMillis) -> Result<(), Stop> {
-        let eviction = Eviction { horizon, at: self.now() };
-        let raise = |before: Option<FolderEviction>| {
-            Ok(Some(FolderEviction(eviction.and(before.unwrap_or_default().0))))
-        };
-        update(&self.calls, &FolderKey(folder), raise).await
-    }
+/// Records evictions that a pass [could not](super::Report::unrecorded).
+pub fn record_evictions(evictions: BTreeMap<Folder, Eviction>) -> Procedure<()> {
+    Procedure::new(async move |calls| {
+        for (folder, eviction) in evictions {
+            shorten_reach(&calls, folder, eviction).await?;
+        }
+        Ok(())
+    })
+}
+
+async fn shorten_reach(calls: &Calls, folder: Folder, eviction: Eviction) -> Result<(), Stop> {
+    let raise =
+        |before: Option<FolderEviction>| Ok(Some(FolderEviction(eviction.and(before.unwrap_or_default().0))));
+    update(calls, &FolderKey(folder), raise).await
 }
 
 /// The largest folders that can give anything up, and those that `name` is in, which are still being weighed.

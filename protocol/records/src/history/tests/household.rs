@@ -1,5 +1,5 @@
-//! Two weeks of a household, judged by what its members see: a restore gives the files of that time, or names those that it
-//! cannot. The judge knows only what each name held when, and nothing of the rules except their promise to the user.
+//! Five weeks of a household, judged by what its members see: a restore gives the files of that time, or names those that it
+//! cannot, and each of a file's last 200 saves comes back for 30 days. The judge knows only what each name held when, and nothing of the rules except their promise to the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,12 +10,14 @@ use kepler_types::access::CallerId;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::planted::{Bug, Bugs};
-use kepler_types::time::UnixMillis;
+use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::version::head;
 
 use super::world::{World, name};
 use crate::history::as_of::{Point, Reach, state_at};
 use crate::history::restore::Change;
+use crate::history::shortage::{Shortage, Space};
+use crate::history::sweep::{Pass, sweep};
 use crate::history::timeline::{MAX_PAST_VERSIONS, Timeline};
 use crate::history::{DAY, Folder, HOUR, MINUTE, earlier, later};
 
@@ -41,6 +43,7 @@ struct Household {
     counter: u64,
     /// The times just before attacks, which people ask for.
     alarms: Vec<UnixMillis>,
+    shortage: Shortage,
     /// The names that restores got right, and those that they reported.
     exact: usize,
     reported: usize,
@@ -48,11 +51,19 @@ struct Household {
 
 impl Household {
     fn new(seed: u64) -> Self {
-        let mut world = World::new(7);
+        let mut world = World::new(30);
         (world.limits, world.caller) = ((MAX_PAST_VERSIONS, 1_000), Some(OWN));
-        let (facts, alarms) = Default::default();
-        let mut household =
-            Self { world, rng: Rng::with_seed(seed), facts, counter: 0, alarms, exact: 0, reported: 0 };
+        let (facts, alarms, shortage) = Default::default();
+        let mut household = Self {
+            world,
+            rng: Rng::with_seed(seed),
+            facts,
+            counter: 0,
+            alarms,
+            shortage,
+            exact: 0,
+            reported: 0,
+        };
         for folder in ["home/work", "home/letters", "away"] {
             ["a", "b", "c"].iter().for_each(|file| household.save(&format!("{folder}/{file}")));
         }
@@ -168,6 +179,27 @@ impl Household {
         self.world.caller = Some(OWN);
     }
 
+    /// Another program fills the disk, which otherwise has room, for up to half a day.
+    fn download(&mut self) {
+        for free in [500, 0, 0] {
+            self.pause(HOUR * 6);
+            let space = Space {
+                used: 500,
+                free,
+                reserve: 0,
+                disks: 1_000,
+                capacity: None,
+                is_capped: false,
+                has_outage: false,
+            };
+            let now = Instant::ZERO + Duration::from_millis(self.world.now.0);
+            let bytes = self.shortage.evictable(now, space, u64::MAX);
+            if bytes > 0 {
+                self.world.run(sweep(Pass::Evict(bytes))).unwrap();
+            }
+        }
+    }
+
     fn act(&mut self) {
         let files = self.files("");
         let files: Vec<&String> = files.iter().filter(|file| !file.starts_with("home/db")).collect();
@@ -178,12 +210,13 @@ impl Household {
             ["home/work", "home/letters", "away"][self.rng.usize(..3)],
             self.rng.char('a'..='e')
         );
-        match self.rng.u8(..20) {
+        match self.rng.u8(..21) {
             0..8 => self.edit(&file),
             8..11 => self.use_database(),
             11..14 => self.save(&other),
             14 if files.len() > 5 => self.delete(&file),
             15 | 16 if other != file => self.rename(&file, &other),
+            20 => self.download(),
             17 => {
                 let to = format!("home/{}/", self.counter);
                 self.counter += 1;
@@ -253,6 +286,21 @@ impl Household {
         Ok(())
     }
 
+    /// Checks that the last 200 saves of a name, if they ended within 30 days, can be fetched.
+    fn judge_saves(&mut self) -> Result<(), String> {
+        let (name, facts) = self.rng.choice(&self.facts).unwrap();
+        let timeline = self.world.timeline(name);
+        let kept: BTreeSet<ChunkId> =
+            timeline.versions().filter_map(|it| Some(it.content.as_ref()?.root)).collect();
+        let saves =
+            facts.windows(2).rev().filter_map(|pair| Some((pair[0].content?, pair[1].since))).take(200);
+        let mut recent = saves.filter(|(_, ended)| later(*ended, DAY * 30) > self.world.now);
+        match recent.find(|(content, _)| !kept.contains(content)) {
+            Some((_, ended)) => Err(format!("lost a recent save: {name}, replaced at {ended}")),
+            None => Ok(()),
+        }
+    }
+
     /// A time that can be restored: any, one near a change, or one just before an attack.
     fn some_time(&mut self) -> UnixMillis {
         let (reach, now) = (self.world.policy("").reach, self.world.now);
@@ -270,14 +318,17 @@ impl Household {
 fn play(seed: u64) -> Result<(usize, usize), String> {
     let mut household = Household::new(seed);
     let began = household.world.now;
-    while earlier(household.world.now, DAY * 14) < began {
+    while earlier(household.world.now, DAY * 35) < began {
         household.act();
-        let most = [MINUTE * 5, HOUR, HOUR * 9][household.rng.usize(..3)];
+        let most = [MINUTE * 5, HOUR, HOUR * 23][household.rng.usize(..3)];
         household.pause(most);
         household.world.sweep();
         let folder = ["", "home/", "home/work/"][household.rng.usize(..3)].parse().unwrap();
         let time = household.some_time();
-        household.judge(&folder, time).map_err(|fault| format!("seed {seed}: {fault}"))?;
+        household
+            .judge(&folder, time)
+            .and(household.judge_saves())
+            .map_err(|fault| format!("seed {seed}: {fault}"))?;
     }
     Ok((household.exact, household.reported))
 }

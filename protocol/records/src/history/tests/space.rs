@@ -68,6 +68,21 @@ fn pinned_history_counts_against_a_quota_and_the_rest_beside_it() {
 }
 
 #[test]
+fn quick_saves_stay_for_the_whole_policy_but_block_no_quota_and_go_first() {
+    let mut world = World::new(7);
+    world.limits.0 = 1_000;
+    let trash = world.trash("q/deleted");
+    let saves = [(); 22].map(|()| world.put("q/essay"));
+    world.sweep_after(DAY);
+    assert_eq!(world.left(&saves), [true; 22]);
+    assert_eq!(world.counted("q/"), (None, 22, 3));
+
+    world.wait(DAY * 2);
+    world.run(sweep(Pass::Evict(19 * SIZE))).unwrap();
+    assert_eq!(world.left(&[trash, saves[0], saves[1], saves[20]]), [true, true, false, true]);
+}
+
+#[test]
 fn a_running_backup_keeps_versions_at_no_cost_to_a_quota() {
     let mut world = World::new(0);
     world.quota("q/", 1);

@@ -20,13 +20,13 @@ fn saves(times: impl IntoIterator<Item = UnixMillis>) -> Vec<Span> {
 fn save(spans: &mut Vec<Span>, now: UnixMillis) {
     let live = spans.last_mut().filter(|last| last.end.is_none());
     let is_first = live.map(|live| live.end = Some((now, Cause::Replaced))).is_none();
-    spans.push(Span { began: now, end: None, is_first, is_taken_over: false, is_renamed: false });
+    spans.push(Span { began: now, end: None, size: 100, is_first, is_taken_over: false, is_renamed: false });
 }
 
 /// A file that exists for ten milliseconds.
 fn journal(began: UnixMillis) -> Span {
     let end = Some((later(began, Duration::from_millis(10)), Cause::Deleted));
-    Span { began, end, is_first: true, is_taken_over: false, is_renamed: false }
+    Span { began, end, size: 100, is_first: true, is_taken_over: false, is_renamed: false }
 }
 
 fn sweep(spans: &[Span], keep: Duration, now: UnixMillis) -> Vec<Span> {
@@ -56,6 +56,26 @@ fn a_version_in_the_middle_of_a_day_stays_unless_it_was_a_quick_save() {
     assert!(is_kept(1, |span| span.is_first = true));
     assert!(is_kept(1, |span| span.end = Some((at(101), Cause::Deleted))));
     assert!(is_kept(1, |span| span.end = Some((at(101), Cause::Moved))));
+}
+
+#[test]
+fn the_newest_versions_are_at_most_200_and_1_gib() {
+    let newest_of = |size: u64| -> Vec<usize> {
+        let mut spans = saves((0..301).map(at));
+        spans.iter_mut().for_each(|span| span.size = size);
+        newest(&spans).into_iter().enumerate().filter(|(_, is)| *is).map(|(index, _)| index).collect()
+    };
+    assert_eq!(newest_of(5 << 20), Vec::from_iter(100..300));
+    assert_eq!(newest_of(256 << 20), Vec::from_iter(296..300));
+    assert_eq!(newest_of(2 << 30), [0; 0]);
+}
+
+#[test]
+fn the_first_and_the_latest_halving_of_a_day_survive_repeated_sweeps() {
+    let mut spans = saves((5..100).map(at));
+    [20, 40, 60].into_iter().for_each(|index| spans[index].size = 49);
+    let expected = [0, 19, 20, 59, 60, 93, 94].map(|index| spans[index]);
+    assert_eq!(sweep(&sweep(&spans, WEEK, at(86_400)), WEEK, at(6 * 86_400)), expected);
 }
 
 #[test]

@@ -50,6 +50,7 @@ impl<P: Process> Run<P> {
             attributes,
             chunk_size: 1,
             oversize: None,
+            is_open_ended: false,
             receipt: None,
         };
         let record = Call::put(&id, &upload, Precondition::None).expect("it is small");
