@@ -83,3 +83,16 @@ test('an open page and its running upload follow a rename, and the page follows 
 	await send('PATCH', '/v1/sharing/Rome/', { user: 'dora', role: 'none' });
 	await page.getByText('This folder is not shared with you').waitFor();
 });
+
+test('an open editor follows a rename with its unsaved text', async () => {
+	const page = await member('emil');
+	await node.put('emil/Draft/letter.txt', 'Dear');
+	await page.goto(`${node.url}/file/emil/Draft/letter.txt`);
+	await button(page, 'Edit').click();
+	await page.locator('textarea').fill('Dear Dora');
+	await send('POST', '/v1/folders/move', { from: 'emil/Draft/', to: 'emil/Sent/' });
+	await page.waitForURL(/Sent/);
+	await button(page, 'Save').click();
+	await page.getByRole('region', { name: 'Editor' }).getByText('Saved', { exact: true }).waitFor();
+	assert.equal(String(await stored(node, 'emil/Sent/letter.txt')), 'Dear Dora');
+});

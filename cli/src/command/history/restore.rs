@@ -19,6 +19,7 @@ use serde_json::json;
 use super::authors::Authors;
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
 use crate::args::Restore;
+use crate::command::caller;
 use crate::command::target::{is_folder, last_segment};
 
 /// A restore that has started is given up after this long without progress.
@@ -150,7 +151,11 @@ impl<'a> Run<'a> {
         if let Some(at) =
             started_at.filter(|_| is_folder && has_changes && request.to.is_none() && !request.dry_run)
         {
-            output.note(&format!("to undo this, restore the folder with --at {at}"));
+            let only_this = match request.by {
+                Some(_) => format!(" --by {} --remove-added", caller::of(client).await.id),
+                None => String::new(),
+            };
+            output.note(&format!("to undo this, restore the folder with --at {at}{only_this}"));
         }
         if counts.failed + counts.older + counts.kept == 0 {
             Ok(())

@@ -83,6 +83,17 @@ export class Draft {
 		}
 	}
 
+	/** The draft of the same file under its new name. A move writes a new version, which counts as seen if its text is the same. */
+	async movedTo(name: string): Promise<Draft> {
+		const file = await readSmall(name, MAX_EDIT_BYTES);
+		const isSame = file?.bytes && areEqual(file.bytes, encodeText(this.#savedText, this.#original));
+		const moved = new Draft(name, this.#head, this.#original);
+		moved.#version = isSame ? api.versionOf(file.head) : this.#version;
+		moved.#savedText = this.#savedText;
+		moved.text = this.text;
+		return moved;
+	}
+
 	/** The bytes that a save would write. */
 	encoded(): Uint8Array<ArrayBuffer> {
 		return encodeText(this.text, this.#original);
@@ -192,6 +203,17 @@ class Drafts {
 			if (copy.isChanged) this.#byName.set(copy.name, copy);
 		}
 		return copy.name;
+	}
+
+	/** Gives the drafts the names that their files have after a rename. */
+	async follow(rename: (name: string) => string): Promise<void> {
+		for (const draft of [...this.#byName.values()].filter(({ name }) => !this.#byName.has(rename(name)))) {
+			const moved = await draft.movedTo(rename(draft.name));
+			// A sign-out may have discarded the draft.
+			if (this.get(draft.name) !== draft) continue;
+			this.close(draft.name);
+			this.#byName.set(moved.name, moved);
+		}
 	}
 
 	close(name: string): void {

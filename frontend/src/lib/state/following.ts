@@ -3,6 +3,7 @@ import { goto } from '$app/navigation';
 import { page } from '$app/state';
 import { api, type RecentFolderMove } from '$lib/api';
 import { fileHref, folderHref, shortName } from '$lib/format/names';
+import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
 import { toasts } from './toasts.svelte';
@@ -46,6 +47,7 @@ class Following {
 		if (fresh.length > 0) {
 			const rename = (name: string): string => fresh.reduce(renamed, name);
 			uploads.follow(rename, this.#checkedAt);
+			await drafts.follow(rename);
 			await followWithPage(rename);
 		}
 		this.#known = new Set(moves.map(({ id }) => id));

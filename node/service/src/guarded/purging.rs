@@ -80,7 +80,7 @@ impl GuardedServices {
             request = own_request;
             bounds.own = Some(own);
         }
-        let moves = Arc::new(match since {
+        bounds.moves = Arc::new(match since {
             Some(cursor) => {
                 let Preview { writes, moves } = self.previewed(&prefix, cursor).await?;
                 bounds.previewed = Some(Arc::new(writes));
@@ -92,8 +92,9 @@ impl GuardedServices {
             }
         });
         let access = self.history_access().await?;
-        let trash = Trash::new(self.services.history_reader.clone(), &prefix, moves.clone(), access.clone());
-        let view = PurgeView { trash, moves, access };
+        let trash =
+            Trash::new(self.services.history_reader.clone(), &prefix, bounds.moves.clone(), access.clone());
+        let view = PurgeView { trash, access };
         self.services.history.purges.start(request, self.caller.clone(), bounds, view).await
     }
 

@@ -167,7 +167,8 @@ impl MassDeletions {
 
     async fn restores(&self) -> Result<Restores, ReadError> {
         let points = self.storage.records.scan::<RestorePoint>().await?.records;
-        Ok(Restores::new(points.into_iter().map(|stored| (stored.key, stored.value))))
+        let moves = self.storage.folder_moves().all().await?;
+        Ok(Restores::new(points.into_iter().map(|stored| (stored.key, stored.value)), moves))
     }
 
     /// A caller's record with all that this node knows. An unreadable one must not hide a new deletion.

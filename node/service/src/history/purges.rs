@@ -9,7 +9,6 @@ use futures::future::join_all;
 use futures::{FutureExt as _, stream};
 use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
-use kepler_records::history::folder_moves::FolderMoves;
 use kepler_records::history::purge::{Bounds, PurgeResult, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
 use kepler_records::procedure::{CallError as _, Failure};
@@ -69,7 +68,6 @@ struct Purge {
 /// The history that the caller of a purge sees.
 pub(crate) struct PurgeView {
     pub trash: Trash,
-    pub moves: Arc<FolderMoves>,
     pub access: Arc<HistoryAccess>,
 }
 
@@ -104,7 +102,7 @@ impl Purge {
         let mut bounds = self.bounds.clone();
         if let Pass::Former(_) = pass {
             request.scope = Scope::History;
-            bounds.moved_in = Some(self.view.moves.clone());
+            bounds.is_moved_in = true;
             // Those moves are older than the preview, and so are the versions that they have brought.
             bounds.previewed = None;
         }
@@ -182,7 +180,7 @@ impl Purge {
             folders.iter().map(|part| Pass::Present(part.as_str().to_owned())).collect();
         // The trash includes the old names already.
         if self.request.scope != Scope::Trash {
-            let former = folders.iter().flat_map(|part| self.view.moves.former_prefixes(part.as_str()));
+            let former = folders.iter().flat_map(|part| self.bounds.moves.former_prefixes(part.as_str()));
             let outside = former.filter(|former| !folder.contains(&former.stored));
             passes.extend(outside.map(|former| Pass::Former(former.stored)));
         }

@@ -154,11 +154,10 @@ impl Trash {
         if is_complete { Select::deleted_if(belongs) } else { Select::gone(belongs) }
     }
 
-    /// The trash of a folder's old name keeps its files, as does that of a caller who cannot look where the folder went.
+    /// A file stays under its folder's old name only for a caller who cannot look where the folder went.
     fn shown_name(&self, last: &PastVersion) -> Name {
         let present = self.moves.present_name(last);
-        let is_in_view = |name: &Name| name.as_str().starts_with(&*self.prefix) && self.access.reads(name);
-        present.filter(is_in_view).unwrap_or_else(|| last.version.name.clone())
+        present.filter(|name| self.access.reads(name)).unwrap_or_else(|| last.version.name.clone())
     }
 }
 

@@ -100,6 +100,12 @@ impl FolderMoves {
         self.0[first..].iter().fold(name.to_owned(), follow).parse().ok()
     }
 
+    /// The name that a folder of `time` has now.
+    pub fn present_folder(&self, folder: &str, time: UnixMillis) -> String {
+        let since = self.0.iter().filter(|one| one.at > time);
+        since.fold(folder.to_owned(), |folder, one| one.new_name(&folder).unwrap_or(folder))
+    }
+
     /// Where else history may store versions whose [present name](Self::present_name) begins with `prefix`.
     pub fn former_prefixes(&self, prefix: &str) -> Vec<FormerPrefix> {
         let mut found = BTreeSet::from([FormerPrefix::unmoved(prefix)]);

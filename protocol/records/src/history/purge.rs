@@ -73,8 +73,10 @@ pub struct Bounds {
     pub own: Option<OwnHistory>,
     /// Only names that are as their preview has shown them. Others fail as [`Failure::Changed`].
     pub previewed: Option<Arc<PreviewedWrites>>,
-    /// Only the past versions that these moves have brought into the target folder. The names are their old ones.
-    pub moved_in: Option<Arc<FolderMoves>>,
+    /// Past versions that these moves have taken out of the target folder stay, if the caller may read them there.
+    pub moves: Arc<FolderMoves>,
+    /// Only the past versions that the moves have brought into the target folder. The names are their old ones.
+    pub is_moved_in: bool,
     /// The versions are counted and checked, and nothing is changed.
     pub is_dry_run: bool,
 }
@@ -283,11 +285,12 @@ impl Purge {
 
     async fn select(&self, name: &Name) -> Result<Selection, Stop> {
         let mut walk = Walk::name(name);
-        let mut selection = Selection::default();
         let identity = match &self.request.target {
             Target::Version(_, version) => Some(self.identity_of(name, *version).await?),
             Target::Name(_) | Target::Folder(_) => None,
         };
+        let mut selection =
+            Selection { is_whole: identity.is_none() && !self.bounds.is_moved_in, ..Selection::default() };
         let mut timelines = 0;
         while let Some(timeline) = walk.next(&self.calls).await? {
             let last = timeline.past.iter().find(|past| past.end().is_some());
@@ -307,23 +310,24 @@ impl Purge {
                 if is_victim { &mut selection.dots } else { &mut selection.spared }.insert(version.dot);
             }
             let past = timeline.past.iter().filter(|past_version| is_meant(identity_of_past(past_version)));
-            selection.dots.extend(past.filter(|past| self.is_in_target(past)).map(PastVersion::dot));
+            let (inside, outside): (Vec<_>, Vec<_>) = past.partition(|past| self.is_in_target(past));
+            selection.dots.extend(inside.into_iter().map(PastVersion::dot));
+            selection.is_whole &= outside.is_empty();
             timelines += 1;
             if identity.is_none() && timelines == TIMELINES_A_ROUND {
                 selection.is_partial = timeline.is_truncated();
                 break;
             }
         }
-        Ok(Selection { is_whole: identity.is_none() && self.bounds.moved_in.is_none(), ..selection })
+        Ok(selection)
     }
 
     /// Under a folder's old name, history may also have the versions of a later folder.
     fn is_in_target(&self, past: &PastVersion) -> bool {
-        match (&self.bounds.moved_in, &self.request.target) {
-            (Some(moves), Target::Folder(folder)) => {
-                moves.present_name(past).is_some_and(|name| folder.contains(name.as_str()))
-            }
-            _ => true,
+        let Target::Folder(folder) = &self.request.target else { return true };
+        match self.bounds.moves.present_name(past).filter(|name| self.caller.may(Right::Read, name)) {
+            Some(name) => folder.contains(name.as_str()),
+            None => !self.bounds.is_moved_in,
         }
     }
 

@@ -45,6 +45,23 @@ async fn a_purge_reaches_the_old_name_but_not_the_next_folder_there() {
 }
 
 #[tokio::test]
+async fn the_next_folder_of_a_name_neither_lists_nor_purges_the_trash_that_has_moved() {
+    for scope in ["trash", "history", "all"] {
+        let gateway = gateway(Anonymous::None).await;
+        let api = Api::root(&gateway);
+        api.put("a/live", "live").await;
+        api.put("a/first", "first").await;
+        api.delete("a/first").await;
+        api.move_folder("a/", "b/").await;
+        api.put("a/second", "second").await;
+        api.delete("a/second").await;
+        assert_eq!(api.names("/v1/trash?prefix=a/").await, ["a/second"]);
+        api.lines("/v1/purge", json!({ "name": "a/", "scope": scope })).await;
+        assert_eq!(api.names("/v1/trash?prefix=").await, ["b/first"], "{scope}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_for_the_new_name_sees_no_trash_and_no_past_from_the_old_one() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);

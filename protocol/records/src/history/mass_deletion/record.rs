@@ -134,8 +134,11 @@ impl CallerDeletions {
                     && restores.undone_at(caller, part).is_none()
                     && is_visible(&part.folder, part.restore_to)
             };
-            let mut folders: Vec<AffectedFolder> =
-                deletion.parts.iter().filter(is_shown).map(FolderPart::info).collect();
+            let info = |part: &FolderPart| {
+                let present = Some(restores.present_folder(part)).filter(|folder| is_visible(folder, now));
+                FolderPart { folder: present.unwrap_or_else(|| part.folder.clone()), ..*part }.info()
+            };
+            let mut folders: Vec<AffectedFolder> = deletion.parts.iter().filter(is_shown).map(info).collect();
             folders.sort_by_key(|folder| Reverse(folder.files));
             if !folders.is_empty() {
                 listed.push(MassDeletion {

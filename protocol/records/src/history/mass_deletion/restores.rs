@@ -7,20 +7,32 @@ use kepler_types::time::UnixMillis;
 
 use super::loss::Loss;
 use super::record::FolderPart;
+use crate::history::folder_moves::FolderMoves;
 use crate::history::restore_point::{RestorePoint, RestorePointKey};
 use crate::history::{DAY, ancestors, later};
 
-/// Restores by their targets, each with its start.
-#[derive(Debug)]
-pub struct Restores(BTreeMap<String, Vec<(UnixMillis, RestorePoint)>>);
+#[derive(Debug, Default)]
+pub struct Restores {
+    /// By their targets, each with its start.
+    points: BTreeMap<String, Vec<(UnixMillis, RestorePoint)>>,
+    /// A folder that was renamed after a deletion is restored under its new name.
+    moves: FolderMoves,
+}
 
 impl Restores {
-    pub fn new(points: impl IntoIterator<Item = (RestorePointKey, RestorePoint)>) -> Self {
+    pub fn new(
+        points: impl IntoIterator<Item = (RestorePointKey, RestorePoint)>,
+        moves: FolderMoves,
+    ) -> Self {
         let mut restores = BTreeMap::<String, Vec<_>>::new();
         for (key, point) in points {
             restores.entry(key.target).or_default().push((key.at, point));
         }
-        Self(restores)
+        Self { points: restores, moves }
+    }
+
+    pub(super) fn present_folder(&self, part: &FolderPart) -> String {
+        self.moves.present_folder(&part.folder, part.counted_to)
     }
 
     /// A restore ends only what was written between the time that it goes back to and its start. So it hides no later
@@ -35,7 +47,8 @@ impl Restores {
 
     /// The start of the first restore that has taken back all of a caller's losses in one folder.
     pub(super) fn undone_at(&self, caller: &CallerId, part: &FolderPart) -> Option<UnixMillis> {
-        let undoing = self.covering(&part.folder).filter(|(began, point)| {
+        let present = self.present_folder(part);
+        let undoing = self.covering(&part.folder).chain(self.covering(&present)).filter(|(began, point)| {
             let reaches = point.back_to.map_or(!part.has_overwritten, |time| time <= part.restore_to);
             let is_finished = point.undone.as_ref().is_some_and(|undone| undone.includes(caller));
             is_finished && reaches && *began >= part.counted_to
@@ -44,6 +57,6 @@ impl Restores {
     }
 
     fn covering(&self, name: &str) -> impl Iterator<Item = &(UnixMillis, RestorePoint)> {
-        ancestors(name).chain([name]).filter_map(|target| self.0.get(target)).flatten()
+        ancestors(name).chain([name]).filter_map(|target| self.points.get(target)).flatten()
     }
 }

@@ -16,6 +16,7 @@ use super::record::{MAX_DELETIONS, MAX_FOLDERS};
 use super::tally::{ENTRY_BYTES, MAX_BYTES};
 use super::{CallerDeletions, ChangedFile, Exemptions, LossTally, Restores, THRESHOLD};
 use crate::history::as_of::tests::version;
+use crate::history::folder_moves::{FolderMove, FolderMoves};
 use crate::history::policy::Policies;
 use crate::history::restore_point::{RestorePoint, RestorePointKey, UndoneChanges};
 use crate::history::{DAY, HOUR, MINUTE, later};
@@ -37,6 +38,7 @@ struct Home {
     /// The changes that the tally has not seen, with the number of past versions that it has.
     unread: BTreeMap<String, usize>,
     restores: Vec<(RestorePointKey, RestorePoint)>,
+    moves: FolderMoves,
     joined_at: UnixMillis,
     tally: LossTally,
     records: BTreeMap<String, CallerDeletions>,
@@ -119,7 +121,11 @@ impl Home {
         }
         let default = DefaultHistory { days: self.history_days, since: UnixMillis(0) };
         let policies = Policies::new(Some(default), Scan::default(), &Scan::default());
-        let exemptions = Exemptions::new(policies, Restores::new(self.restores.clone()), self.joined_at);
+        let exemptions = Exemptions::new(
+            policies,
+            Restores::new(self.restores.clone(), self.moves.clone()),
+            self.joined_at,
+        );
         for caller in self.tally.due(self.now()) {
             self.tally.judge(&caller, &exemptions, self.records.entry(caller.to_string()).or_default());
         }
@@ -128,8 +134,12 @@ impl Home {
 
     fn listed(&self) -> Vec<MassDeletion> {
         let of_caller = |(caller, record): (&String, &CallerDeletions)| {
-            record
-                .list(&caller.parse().unwrap(), self.wall, &Restores::new(self.restores.clone()), |_, _| true)
+            record.list(
+                &caller.parse().unwrap(),
+                self.wall,
+                &Restores::new(self.restores.clone(), self.moves.clone()),
+                |_, _| true,
+            )
         };
         self.records.iter().flat_map(of_caller).collect()
     }
@@ -413,7 +423,7 @@ fn folders_are_capped_and_shown_only_to_their_readers() {
 
     let seen = |readable: &str| {
         home.records["anyone"]
-            .list(&APP, home.wall, &Restores::new([]), |folder, _| folder.starts_with(readable))
+            .list(&APP, home.wall, &Restores::default(), |folder, _| folder.starts_with(readable))
     };
     assert_eq!(seen("3/")[0].folders.iter().map(|part| part.files).collect::<Vec<_>>(), [7]);
     assert_eq!(seen("other/"), []);
@@ -439,4 +449,20 @@ fn a_full_tally_keeps_counting_and_takes_no_move_for_a_deletion() {
         }
         assert_eq!(home.check(), if is_move { vec![] } else { vec![2 * files as u64] });
     }
+}
+
+#[test]
+fn a_deletion_follows_its_folder_and_is_undone_under_the_new_name() {
+    let mut home = Home::with_photos(THRESHOLD);
+    let before = home.wall;
+    (0..THRESHOLD).for_each(|n| home.delete(&APP, &photo(n)));
+    home.check();
+    let (from, to) = ("photos/".parse().unwrap(), "pictures/".parse().unwrap());
+    home.moves.0.push(FolderMove { from, to, at: home.wall, is_target_new: true, seen: Default::default() });
+    assert!(home.listed()[0].folders[0].folder.starts_with("pictures/"));
+
+    home.begin_restore(&CallerId::Root, before);
+    home.restores[0].0.target = "pictures/".to_owned();
+    home.restores[0].1.undone = Some(UndoneChanges::All);
+    assert_eq!(home.check(), NONE);
 }
