@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 /// The uploads that may buffer more than [`FREE_BYTES`].
-const TURNS: usize = 32;
+const TURNS: usize = 24;
 const FREE_BYTES: usize = 256 << 10;
 
 /// A sender that takes this long for one leaf loses its turn and needs none again, so slow senders cannot block the others.
@@ -22,8 +22,10 @@ impl FillTurns {
         Self(Arc::new(Semaphore::new(TURNS)))
     }
 
-    pub fn reader(&self) -> PacedReader {
-        PacedReader { turns: Some(self.0.clone()), turn: None }
+    /// An upload that has `announced` more than [`FREE_BYTES`] needs a turn as soon as it has sent anything.
+    pub fn reader(&self, announced: u64) -> PacedReader {
+        let free_bytes = if announced > FREE_BYTES as u64 { 0 } else { FREE_BYTES };
+        PacedReader { turns: Some(self.0.clone()), turn: None, free_bytes }
     }
 }
 
@@ -33,12 +35,14 @@ pub(super) struct PacedReader {
     turns: Option<Arc<Semaphore>>,
     /// With its beginning.
     turn: Option<(OwnedSemaphorePermit, Instant)>,
+    /// What it may buffer without a turn.
+    free_bytes: usize,
 }
 
 impl PacedReader {
     /// The next piece of `body`, for a leaf that has `buffered` bytes.
     pub async fn next<S: Stream + Unpin>(&mut self, body: &mut S, buffered: usize) -> Option<S::Item> {
-        if buffered >= FREE_BYTES
+        if buffered > self.free_bytes
             && let (Some(turns), None) = (&self.turns, &self.turn)
         {
             self.turn = turns.clone().acquire_owned().await.ok().map(|permit| (permit, Instant::now()));
@@ -64,25 +68,27 @@ mod tests {
 
     use super::*;
 
+    const LARGE: usize = FREE_BYTES + 1;
+
     async fn all_turns(turns: &FillTurns) -> Vec<PacedReader> {
-        let mut readers = Vec::from_iter((0..TURNS).map(|_| turns.reader()));
+        let mut readers = Vec::from_iter((0..TURNS).map(|_| turns.reader(0)));
         for reader in &mut readers {
-            reader.next(&mut stream::repeat(()), FREE_BYTES).await;
+            reader.next(&mut stream::repeat(()), LARGE).await;
         }
         readers
     }
 
     fn is_read(turns: &FillTurns, buffered: usize) -> bool {
-        turns.reader().next(&mut stream::repeat(()), buffered).now_or_never().is_some()
+        turns.reader(0).next(&mut stream::repeat(()), buffered).now_or_never().is_some()
     }
 
     #[tokio::test]
     async fn beyond_the_turns_only_small_uploads_are_read() {
         let turns = FillTurns::new();
         let mut readers = all_turns(&turns).await;
-        assert!(is_read(&turns, FREE_BYTES - 1) && !is_read(&turns, FREE_BYTES));
+        assert!(is_read(&turns, FREE_BYTES) && !is_read(&turns, LARGE));
         readers[0].end_turn();
-        assert!(is_read(&turns, FREE_BYTES));
+        assert!(is_read(&turns, LARGE));
     }
 
     #[tokio::test(start_paused = true)]
@@ -90,8 +96,8 @@ mod tests {
         let turns = FillTurns::new();
         let mut slow = all_turns(&turns).await;
         let mut late = stream::once(tokio::time::sleep(SLOW_AFTER * 2)).boxed();
-        assert!(slow[0].next(&mut late, FREE_BYTES).await.is_some());
-        assert!(slow[0].next(&mut stream::repeat(()), FREE_BYTES).await.is_some());
-        assert!(is_read(&turns, FREE_BYTES));
+        assert!(slow[0].next(&mut late, LARGE).await.is_some());
+        assert!(slow[0].next(&mut stream::repeat(()), LARGE).await.is_some());
+        assert!(is_read(&turns, LARGE));
     }
 }

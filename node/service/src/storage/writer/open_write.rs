@@ -264,7 +264,8 @@ impl OpenWrite {
         mut admitted: Option<&mut WriteGrant>,
     ) -> Result<StoredContent, WriteError> {
         let source = pieces.whole_source();
-        let mut leaves = pin!(pieces.leaves(self.backend.fill_turns.reader()));
+        let reader = self.backend.fill_turns.reader(pieces.announced());
+        let mut leaves = pin!(pieces.leaves(reader));
         let mut kept = Vec::new();
         let mut ended = false;
         let mut builder = Builder::default();
