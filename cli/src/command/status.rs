@@ -95,7 +95,8 @@ fn missing_safeguards(health: &Health) -> Vec<String> {
 fn reasons(health: &Health) -> Vec<String> {
     let all = &health.reasons;
     // Notes come last.
-    let notes = health.problems.iter().rev().take_while(|problem| !kepler_health::needs_attention(problem)).count();
+    let notes =
+        health.problems.iter().rev().take_while(|problem| !kepler_health::needs_attention(problem)).count();
     let shown = all.len().saturating_sub(notes).max(REASONS);
     let more = all.len().saturating_sub(shown);
     let rest = (more > 0).then(|| format!("and {more} more: see `kepler health`"));

@@ -749,6 +749,10 @@ impl GuardedServices {
         self.hide_disks(&mut report.health);
         if !self.caller.may_all(Right::Admin, "") {
             report.summary.remedies.clear();
+        } else if report.summary.room.tone >= api::SummaryTone::Warn
+            && let Ok(Some((name, bytes))) = Box::pin(self.services.multipart.largest_upload()).await
+        {
+            kepler_health::mention_upload(&mut report.summary.room, &name, bytes);
         }
         report
     }

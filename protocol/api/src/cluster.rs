@@ -472,6 +472,10 @@ pub struct NodeHealth {
     #[n(58)]
     #[serde(skip)]
     pub awaited: Option<Awaited>,
+    /// The bytes on its disks that are not chunks, if the disks limit `room_left`. Sent between nodes only.
+    #[n(59)]
+    #[serde(skip)]
+    pub other_bytes: Option<u64>,
     /// Its background tasks. Sent between nodes only.
     #[n(90)]
     #[cbor(default, skip_if = "Vec::is_empty")]
@@ -543,6 +547,7 @@ impl NodeHealth {
             lagging: Vec::new(),
             disks: Vec::new(),
             is_at_capacity: None,
+            other_bytes: None,
             awaited: None,
             tasks: Vec::new(),
             failing_alerts: Vec::new(),

@@ -275,6 +275,8 @@ kinds! {
     BACKUP_UNPRUNED = "backup-unpruned";
     /// Chunks that no node had were fetched from a backup.
     REPAIRED_FROM_BACKUP = "repaired-from-backup";
+    /// History was evicted in the last three days.
+    HISTORY_EVICTED = "history-evicted";
     /// The certificate of automatic https is missing or overdue.
     CERTIFICATE = "certificate";
     /// The dynamic DNS name cannot be updated.

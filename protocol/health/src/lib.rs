@@ -25,4 +25,4 @@ pub use self::judge::{
 };
 pub use self::problem::{Coverage, LinkEnds, Meaning, MemberPart, Problem, needs_attention, proves_end};
 #[cfg(feature = "judge")]
-pub use self::summary::{ResetLeftovers, SummaryFacts, summarize};
+pub use self::summary::{ResetLeftovers, SummaryFacts, mention_upload, summarize};

@@ -96,6 +96,7 @@ problems! {
     BackupDamaged(backup: String) = BACKUP_DAMAGED;
     BackupUnpruned(backup: String) = BACKUP_UNPRUNED;
     RepairedFromBackup(backup: String) = REPAIRED_FROM_BACKUP;
+    HistoryEvicted = HISTORY_EVICTED;
     Certificate = CERTIFICATE;
     DynamicDns = DYNAMIC_DNS;
     AlertFailing(alert: String) = ALERT_FAILING;
@@ -275,6 +276,7 @@ impl Problem {
                 is(Degraded, BACKUPS, Majority).hidden_by([Self::UnknownBackups]).remedy(check_backup(name))
             }
             Self::RepairedFromBackup(_) => is(AnnouncedNote, "BACKUP.md#let-the-backup-repair-rot", Majority),
+            Self::HistoryEvicted => is(AnnouncedNote, "HISTORY.md#choose-how-long-history-is-kept", Majority),
             Self::Certificate => is(Degraded, "HTTPS.md#renewal", Majority).remedy(https()),
             Self::DynamicDns => is(Degraded, "ADDRESS.md#across-homes", Majority).remedy(https()),
             Self::AlertFailing(_) => is(Degraded, "OPERATIONS.md#get-alerts", AllMembers)

@@ -32,6 +32,7 @@ use kepler_types::view::View;
 
 pub use self::after_reset::ResetLeftovers;
 use self::machines::Machines;
+pub use self::room::mention_upload;
 use crate::judge::roughly;
 use crate::problem::{Coverage, Problem, needs_attention};
 
@@ -91,7 +92,7 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
     let mut summary = Summary {
         files: files::answer(&facts, &machines, &health),
         saving: saving::answer(&facts, &machines, &health),
-        room: room::answer(&facts, &machines),
+        room: room::answer(&facts, &machines, &health),
         ..Summary::default()
     };
     summary.tone = summary.files.tone.max(summary.saving.tone).max(summary.room.tone);

@@ -69,6 +69,9 @@ impl Driver {
             room_left,
             is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
                 .then_some(true),
+            other_bytes: usage
+                .filter(|usage| room_left.is_some() && !usage.is_capped)
+                .map(|usage| usage.capacity.saturating_sub(usage.free).saturating_sub(usage.bytes)),
             waiting: for_disks.into_iter().chain(commands).chain(health.waiting).collect(),
             is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..counts

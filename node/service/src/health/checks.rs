@@ -7,7 +7,9 @@ use futures::future::BoxFuture;
 use kepler_alerts::records::Alert;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
+use kepler_health::records::EvictedFolder;
 use kepler_health::{self as health, Facts, NodeReport, Problem};
+use kepler_records::history::policy::{Eviction, FolderEviction};
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 use tokio::time::Instant;
@@ -40,6 +42,15 @@ impl Cluster {
         Box::pin(self.health_now_unboxed())
     }
 
+    async fn evictions(&self) -> Result<Vec<EvictedFolder>, ReadError> {
+        let stored = self.records.scan::<FolderEviction>().await?.records.into_iter();
+        let evicted = stored.map(|stored| {
+            let Eviction { horizon, at } = stored.value.0;
+            EvictedFolder { folder: stored.key.0.to_string(), at, reach: horizon.min(at) }
+        });
+        Ok(evicted.collect())
+    }
+
     async fn health_now_unboxed(&self) -> api::Health {
         let view = self.view();
         let roster_status = self.handles.roster_status.borrow().clone();
@@ -61,6 +72,7 @@ impl Cluster {
         let joint_roster = failed.or_default(joint_roster.map_err(ReadError::from));
         let (backups, backup_problems) = failed.or_default(Box::pin(backups::problems(&self.records)).await);
         let repairs = failed.or_default(Box::pin(backups::repair_notes(&self.records)).await);
+        let evictions = failed.or_default(Box::pin(self.evictions()).await);
         let certificate = failed.or_default(Box::pin(https::warning(&self.records)).await);
         let dns = failed.or_default(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
         let syncs = failed.or_default(Box::pin(self.syncs.problems()).await);
@@ -99,6 +111,7 @@ impl Cluster {
             health.add_problems(roster.and_then(health::without_backup));
         }
         health.add_problems(repairs);
+        health.add_problems(health::records::evicted_history(evictions, wall_clock()));
         health.add_problems(certificate.map(|text| Problem::Certificate.report(text)));
         health.add_problems(dns);
         health.add_problems(syncs);

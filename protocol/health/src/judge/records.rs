@@ -1,6 +1,8 @@
-//! The problems that records show: those of backups, https, forgotten machines and syncs.
+//! The problems that records show: those of backups, history, https, forgotten machines and syncs.
 
-use kepler_api::HealthProblem;
+use std::cmp::Reverse;
+
+use kepler_api::{DAY, HealthProblem};
 use kepler_types::access::UserName;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -14,6 +16,37 @@ pub fn faulty_backup(problem: &Problem, name: &str, fault: &str, error: Option<&
         Some(error) => entry.caused_by(error),
         None => entry,
     }
+}
+
+/// For so many days an eviction is reported, with at most so many folders.
+const EVICTION_DAYS: u32 = 3;
+const EVICTED_FOLDERS: usize = 5;
+
+/// The last eviction in a folder.
+#[derive(Clone, Debug)]
+pub struct EvictedFolder {
+    pub folder: String,
+    pub at: UnixMillis,
+    /// How far back its history reaches now.
+    pub reach: UnixMillis,
+}
+
+/// The note about the recent ones among `evictions`. Only an admin reads the folders.
+pub fn evicted_history(mut evictions: Vec<EvictedFolder>, now: UnixMillis) -> Option<HealthProblem> {
+    evictions
+        .retain(|eviction| u128::from(now.0.abs_diff(eviction.at.0)) < (DAY * EVICTION_DAYS).as_millis());
+    if evictions.is_empty() {
+        return None;
+    }
+    evictions.sort_by_key(|eviction| Reverse(eviction.at));
+    let describe =
+        |it: &EvictedFolder| format!("{} now reaches back to {}", it.folder, it.reach.to_seconds_string());
+    let mut folders: Vec<String> = evictions.iter().take(EVICTED_FOLDERS).map(describe).collect();
+    folders.extend(
+        (evictions.len() > EVICTED_FOLDERS).then(|| format!("{} more", evictions.len() - EVICTED_FOLDERS)),
+    );
+    let note = Problem::HistoryEvicted.report("a full disk or a quota has ended history early");
+    Some(note.caused_by(&folders.join(", ")).remedy("Add room or raise the quota to keep more"))
 }
 
 pub fn unknown_backups(error: &str) -> HealthProblem {

@@ -1,7 +1,8 @@
 //! How much room is left?
 
 use bytesize::ByteSize;
-use kepler_api::{RoomAnswer, Space, SummaryTone};
+use kepler_api::{Health, RoomAnswer, Space, SummaryTone};
+use kepler_types::name::Name;
 
 use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
@@ -9,11 +10,14 @@ use super::machines::{Machines, named, they_are};
 /// Room is short when less than one part in so many is free.
 const SHORT_BELOW_ONE_IN: u64 = 10;
 
+/// Less data beside the chunks is taken for the node's own database.
+const NOTABLE_BYTES: u64 = 64 << 20;
+
 pub(super) fn is_short(Space { used, free }: Space) -> bool {
     free < used.saturating_add(free) / SHORT_BELOW_ONE_IN
 }
 
-pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswer {
+pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> RoomAnswer {
     let is_complete = machines.missing.is_empty();
     let meanwhile = if is_complete || machines.is_isolated {
         String::new()
@@ -36,6 +40,11 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswe
         tone = SummaryTone::Warn;
         text += &format!(" {} full.", they_are(&full));
     }
+    for node in health.nodes.iter().filter(|_| facts.shows_space) {
+        if let Some(bytes) = node.other_bytes.filter(|bytes| *bytes >= NOTABLE_BYTES) {
+            text += &format!(" Other data takes {} on {}.", ByteSize(bytes), node.node);
+        }
+    }
     if !machines.with_full_database.is_empty() {
         tone = SummaryTone::Warn;
         text += &format!(" The system disk of {} is full.", named(&machines.with_full_database));
@@ -46,4 +55,11 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswe
         answer.used_bytes = None;
     }
     answer
+}
+
+/// Names an unfinished upload of `bytes` if it takes more than is free.
+pub fn mention_upload(room: &mut RoomAnswer, name: &Name, bytes: u64) {
+    if room.free_bytes.is_some_and(|free| free < bytes) {
+        room.text += &format!(" The unfinished upload of {name} takes {}.", ByteSize(bytes));
+    }
 }

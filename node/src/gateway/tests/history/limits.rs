@@ -63,7 +63,7 @@ async fn a_key_that_writes_and_deletes_is_refused_at_once_and_told_the_way_out()
 }
 
 #[tokio::test]
-async fn history_that_may_be_evicted_refuses_no_write_and_is_cut_to_the_quota() {
+async fn history_that_may_be_evicted_refuses_no_write_and_is_cut_to_the_quota_with_a_note() {
     let gateway = gateway(Anonymous::None).await;
     let (api, keep) = (Api::root(&gateway), Keep::new(DAY, Some(Duration::ZERO)).unwrap());
     gateway.node.root.set_history_policy("q/".parse().unwrap(), Some(keep)).await.unwrap();
@@ -73,6 +73,12 @@ async fn history_that_may_be_evicted_refuses_no_write_and_is_cut_to_the_quota() 
         api.delete(&format!("q/{number}")).await;
     }
     until("the oldest are evicted", async || api.names("/v1/trash?prefix=q/").await == ["q/4", "q/5"]).await;
+    let health = api.get("/v1/health").await.json();
+    let note = items(&health["problems"])
+        .iter()
+        .find(|it| it["kind"] == "history-evicted")
+        .map(|it| text(&it["text"]));
+    assert!(note.is_some_and(|note| note.contains("q/ now reaches back to")), "{health}");
 }
 
 #[tokio::test]

@@ -241,6 +241,17 @@ fn a_missing_disk_counts_before_its_chunks_are_missed() {
 }
 
 #[test]
+fn short_room_names_other_data_and_a_large_upload() {
+    let health = health(1, &[], |_, node| (node.room_left, node.other_bytes) = (Some(0), Some(3 << 30)));
+    let mut room = report(&roster(1, 3), health, 1 << 20).summary.room;
+    for (name, bytes) in [("small", 1 << 10), ("film.mkv", 1 << 30)] {
+        crate::mention_upload(&mut room, &name.parse().unwrap(), bytes);
+    }
+    let end = "Other data takes 3.0 GiB on n0. The unfinished upload of film.mkv takes 1.0 GiB.";
+    assert!(room.text.ends_with(end), "{room:?}");
+}
+
+#[test]
 fn a_full_witness_is_no_reason_to_delete_files() {
     let mut roster = roster(3, 2);
     roster.arrangement.tokens.insert(id("n2"), 0);
