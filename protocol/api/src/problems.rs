@@ -89,14 +89,6 @@ impl HealthProblem {
         self.severity > HealthStatus::Ok
     }
 
-    /// Whether it is a fault, or one of the notes that release 0.6.0 announces.
-    #[deprecated(note = "it knows no later notes: use `is_fault` and `Summary::other_problems`")]
-    pub fn needs_attention(&self) -> bool {
-        self.is_fault()
-            || [ProblemKind::CORRUPTION, ProblemKind::REPAIRED_FROM_BACKUP, ProblemKind::SYNC_STUCK]
-                .contains(&self.kind)
-    }
-
     /// The text and the remedy in one line. A remedy that begins with a capital letter is a sentence of its own.
     pub fn reason(&self) -> String {
         match &self.remedy {
