@@ -51,11 +51,7 @@ pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::
     let announced = call.body.announced;
     let body = body_of(&call.shared, call.body)?;
     let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
-    let bytes = match announced {
-        Some(length) => ContentPiece::Announced(length, body),
-        None => ContentPiece::Bytes(body),
-    };
-    let pieces = vec![bytes];
+    let pieces = vec![ContentPiece::of_body(announced, body)];
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
     Ok(receipt_response(call.services.write(request).await?))
 }

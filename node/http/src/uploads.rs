@@ -32,7 +32,7 @@ pub(crate) async fn put_part(call: Call, params: UploadPart) -> Result<api::Uplo
         return Err(Failure::bad_parameter("a part number must be from 1 to 10000"));
     }
     let slot = call.shared.upload_slot()?;
-    let piece = ContentPiece::Bytes(call.body.into_body(Some(slot)));
+    let piece = ContentPiece::of_body(call.body.announced, call.body.into_body(Some(slot)));
     Ok(part_json(call.services.put_part(&id, params.part, piece, None).await?))
 }
 

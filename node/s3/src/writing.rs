@@ -36,10 +36,7 @@ pub fn piece(
     let is_one_chunk = payload.length.is_some_and(|length| length <= chunk_size);
     let root = if is_one_chunk { announced.leave_sha256_to_write() } else { None };
     let (body, sums) = summed(payload.body, announced);
-    let piece = match payload.length {
-        Some(length) => ContentPiece::Announced(length, body),
-        None => ContentPiece::Bytes(body),
-    };
+    let piece = ContentPiece::of_body(payload.length, body);
     Ok((piece, SumsLater { computed: Box::pin(sums.clone()), root }, sums))
 }
 

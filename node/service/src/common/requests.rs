@@ -149,6 +149,16 @@ pub enum ContentPiece {
     },
 }
 
+impl ContentPiece {
+    /// A request body, whose `length` may be announced.
+    pub fn of_body(length: Option<u64>, body: Body) -> Self {
+        match length {
+            Some(length) => Self::Announced(length, body),
+            None => Self::Bytes(body),
+        }
+    }
+}
+
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {

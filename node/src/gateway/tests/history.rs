@@ -380,7 +380,7 @@ async fn a_subfolder_with_a_shorter_history_loses_no_file_to_a_restore() {
     assert_eq!(api.restore(json!({ "name": "d/", "as_of": then })).await, [0, 0, 0, 1, 1]);
     assert_eq!(gateway.node.names().await, ["d/a", "d/scratch/a"]);
     assert_eq!(api.send("DELETE /v1/history?folder=d/scratch/", "").await.status, 204);
-    assert_eq!(api.get("/v1/history?folder=d/scratch/").await.json()["keep_secs"], 7 * 86_400);
+    assert_eq!(api.get("/v1/history?folder=d/scratch/").await.json()["keep_secs"], 30 * 86_400);
 }
 
 #[tokio::test]

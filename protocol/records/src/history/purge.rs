@@ -296,7 +296,7 @@ impl Purge {
             let last = timeline.past.iter().find(|past| past.end().is_some());
             let is_trash = timeline.live.is_empty() && last.is_none_or(|last| self.is_in_trash(last));
             if self.request.scope == Scope::Trash && !walk.is_older() && !is_trash {
-                return Ok(selection);
+                return Ok(Selection::default());
             }
             if let Some(previewed) = &self.bounds.previewed
                 && identity.is_none()

@@ -55,6 +55,12 @@ impl World {
         self.sweep()
     }
 
+    /// A lack of space thins the newest versions too.
+    fn thin_after(&mut self, time: Duration) {
+        self.wait(time);
+        self.run(sweep(Pass::Evict(u64::MAX))).unwrap();
+    }
+
     /// Writes a file and deletes it.
     fn trash(&mut self, file: &str) -> Dot {
         let dot = self.put(file);
@@ -486,7 +492,7 @@ fn a_purge_finds_a_temporary_name_whose_move_was_thinned_out() {
     let saves: Vec<(Dot, Dot)> = (0..4)
         .map(|number| (world.put(&format!("tmp{number}")), world.rename(&format!("tmp{number}"), "secret")))
         .collect();
-    world.sweep_after(DAY);
+    world.thin_after(DAY);
     assert!(world.has(saves[1].0) && !world.has(saves[1].1));
     world.purge("secret").unwrap();
     assert!(!saves.iter().any(|(temporary, saved)| world.has(*temporary) || world.has(*saved)));
@@ -499,7 +505,7 @@ fn a_rename_outlasts_the_backups_that_an_editor_makes_on_the_same_day() {
     let moves = [["f~"; thinning::PER_DAY + 1].as_slice(), &["g", "f~", "f~", "f~"]].concat();
     let move_to = |to: &&str| (world.put("f"), world.rename("f", to)).0;
     let moved: Vec<Dot> = moves.iter().map(move_to).collect();
-    world.sweep_after(DAY);
+    world.thin_after(DAY);
     let kept: Vec<bool> = moved[thinning::PER_DAY..].iter().map(|dot| world.has(*dot)).collect();
     assert_eq!(kept, [false, true, true, false, true]);
 }

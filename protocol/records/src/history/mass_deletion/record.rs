@@ -69,23 +69,23 @@ struct Deletion {
 /// The losses in one top-level folder. The fields are those of [`AffectedFolder`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(super) struct FolderPart {
+struct FolderPart {
     /// Empty for the whole store.
     #[n(0)]
-    pub folder: String,
+    folder: String,
     #[n(1)]
     files: u64,
     #[n(2)]
     has_deleted: bool,
     #[n(3)]
-    pub has_overwritten: bool,
+    has_overwritten: bool,
     #[n(4)]
-    pub restore_to: UnixMillis,
+    restore_to: UnixMillis,
     #[n(5)]
     undo_until: UnixMillis,
     /// The time of the last loss that `files` includes.
     #[n(6)]
-    pub counted_to: UnixMillis,
+    counted_to: UnixMillis,
 }
 
 /// The losses that one node has of a part.
@@ -131,11 +131,12 @@ impl CallerDeletions {
             }
             let is_shown = |part: &&FolderPart| {
                 now < part.undo_until
-                    && restores.undone_at(caller, part).is_none()
+                    && part.undone_at(caller, restores).is_none()
                     && is_visible(&part.folder, part.restore_to)
             };
             let info = |part: &FolderPart| {
-                let present = Some(restores.present_folder(part)).filter(|folder| is_visible(folder, now));
+                let present = Some(restores.present_folder(&part.folder, part.counted_to))
+                    .filter(|folder| is_visible(folder, now));
                 FolderPart { folder: present.unwrap_or_else(|| part.folder.clone()), ..*part }.info()
             };
             let mut folders: Vec<AffectedFolder> = deletion.parts.iter().filter(is_shown).map(info).collect();
@@ -162,7 +163,7 @@ impl CallerDeletions {
     pub(super) fn close_undone(&mut self, caller: &CallerId, restores: &Restores) {
         for deletion in self.deletions.iter_mut().filter(|deletion| deletion.undone_at.is_none()) {
             let times: Option<Vec<UnixMillis>> =
-                deletion.parts.iter().map(|part| restores.undone_at(caller, part)).collect();
+                deletion.parts.iter().map(|part| part.undone_at(caller, restores)).collect();
             deletion.undone_at = times.and_then(|times| times.into_iter().max());
         }
     }
@@ -250,6 +251,18 @@ impl Deletion {
 }
 
 impl FolderPart {
+    /// The start of the first restore that has taken back all of these losses.
+    fn undone_at(&self, caller: &CallerId, restores: &Restores) -> Option<UnixMillis> {
+        let present = restores.present_folder(&self.folder, self.counted_to);
+        let undoing =
+            restores.covering(&self.folder).chain(restores.covering(&present)).filter(|(began, point)| {
+                let reaches = point.back_to.map_or(!self.has_overwritten, |time| time <= self.restore_to);
+                let is_finished = point.undone.as_ref().is_some_and(|undone| undone.includes(caller));
+                is_finished && reaches && *began >= self.counted_to
+            });
+        undoing.map(|(began, _)| *began).min()
+    }
+
     fn info(&self) -> AffectedFolder {
         AffectedFolder {
             folder: if self.folder.is_empty() { "/".to_owned() } else { self.folder.clone() },

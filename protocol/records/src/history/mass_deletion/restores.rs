@@ -6,7 +6,6 @@ use kepler_types::access::CallerId;
 use kepler_types::time::UnixMillis;
 
 use super::loss::Loss;
-use super::record::FolderPart;
 use crate::history::folder_moves::FolderMoves;
 use crate::history::restore_point::{RestorePoint, RestorePointKey};
 use crate::history::{DAY, ancestors, later};
@@ -31,8 +30,9 @@ impl Restores {
         Self { points: restores, moves }
     }
 
-    pub(super) fn present_folder(&self, part: &FolderPart) -> String {
-        self.moves.present_folder(&part.folder, part.counted_to)
+    /// The name that a folder of `time` has now.
+    pub(super) fn present_folder(&self, folder: &str, time: UnixMillis) -> String {
+        self.moves.present_folder(folder, time)
     }
 
     /// A restore ends only what was written between the time that it goes back to and its start. So it hides no later
@@ -45,18 +45,8 @@ impl Restores {
         })
     }
 
-    /// The start of the first restore that has taken back all of a caller's losses in one folder.
-    pub(super) fn undone_at(&self, caller: &CallerId, part: &FolderPart) -> Option<UnixMillis> {
-        let present = self.present_folder(part);
-        let undoing = self.covering(&part.folder).chain(self.covering(&present)).filter(|(began, point)| {
-            let reaches = point.back_to.map_or(!part.has_overwritten, |time| time <= part.restore_to);
-            let is_finished = point.undone.as_ref().is_some_and(|undone| undone.includes(caller));
-            is_finished && reaches && *began >= part.counted_to
-        });
-        undoing.map(|(began, _)| *began).min()
-    }
-
-    fn covering(&self, name: &str) -> impl Iterator<Item = &(UnixMillis, RestorePoint)> {
+    /// The restores of a name, or of a folder that it is in.
+    pub(super) fn covering(&self, name: &str) -> impl Iterator<Item = &(UnixMillis, RestorePoint)> {
         ancestors(name).chain([name]).filter_map(|target| self.points.get(target)).flatten()
     }
 }
