@@ -75,16 +75,19 @@ async fn a_folder_holds_no_more_than_its_quota_however_it_is_written() -> Result
         .await?;
     a.put("box/moved", size(5)).await?;
 
-    // An upload of which nobody said how large it is ends there.
+    // An upload of which nobody said how large it is is refused at the part that does not fit.
     let begun =
         post(a, "/v1/uploads", json!({"name": "box/parts"})).await?.json::<serde_json::Value>().await?;
     let id = begun["id"].as_str().context("an id")?.to_owned();
-    let part = a.client().put(format!("{}/v1/uploads/{id}/1", a.url())).body(size(4)).send().await?;
-    ensure!(part.status() == StatusCode::OK, "{}", part.text().await?);
-    over_quota(post(b, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await?).await?;
+    let send_part =
+        async || a.client().put(format!("{}/v1/uploads/{id}/1", a.url())).body(size(4)).send().await;
+    over_quota(send_part().await?).await?;
     // The overwritten files take 12 MiB.
     person.exits(0, &["quota", "box", "12MiB"])?;
     eventually("every node knows of the larger quota", async || {
+        if !send_part().await.is_ok_and(|answer| answer.status() == StatusCode::OK) {
+            return false;
+        }
         let done = post(c, &format!("/v1/uploads/{id}/complete"), json!({"parts": 1})).await;
         done.is_ok_and(|answer| answer.status() == StatusCode::OK)
     })

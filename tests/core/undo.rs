@@ -144,7 +144,7 @@ async fn a_person_is_asked_before_history_is_shortened_or_a_snapshot_is_deleted(
     node.put("d/a", "two").await?;
     // `script` gives the command a terminal.
     for (line, answer, is_asked, is_done) in [
-        ("history d --keep 30d", "n", false, true),
+        ("history d --keep 90d", "n", false, true),
         ("history d --keep 0", "n", true, false),
         ("history d --inherit", "n", true, false),
         ("history d --keep 20d", "y", true, true),

@@ -82,7 +82,7 @@ pub async fn set(
         let detail = &problem.detail;
         ensure!(
             is_interactive(output.is_json()),
-            "{detail}: choose a larger one, or run `kepler quota` with --force"
+            "{detail}. Choose a larger one, or run `kepler quota` with --force"
         );
         require_yes(&format!("{detail}. Continue?")).await?;
     }

@@ -112,7 +112,7 @@ const COPIES: &str = "OPERATIONS.md#change-the-number-of-copies";
 const PAUSES: &str = "OPERATIONS.md#limit-background-work";
 const DEAD_MACHINE: &str = "DISKS.md#replace-a-dead-machine";
 const FAILING_DISK: &str = "DISKS.md#a-disk-that-drops-out";
-const DATABASE_COPIES: &str = "STORAGE.md#database-copies";
+const DATABASE_COPIES: &str = "RECOVERY.md#a-lost-or-damaged-database";
 const SLOW_LINKS: &str = "NETWORKS.md#slow-links";
 const SECRETS: &str = "ACCESS.md#rotate-the-cluster-key-or-api-token";
 const BACKUPS: &str = "BACKUP.md#check-that-it-works";
@@ -242,7 +242,9 @@ impl Problem {
                 is(Degraded, RESTORE, report_of(node))
                     .remedy(Remedy::new("restart-machine", text).about(node.as_str()))
             }
-            Self::AdoptedDisk(disk) => is(Note, "STORAGE.md#adopted-disks", report_of(&disk.node)),
+            Self::AdoptedDisk(disk) => {
+                is(Note, "RECOVERY.md#use-a-dead-machines-disk", report_of(&disk.node))
+            }
             Self::CatalogUnreadable(node) => {
                 is(Degraded, "RECOVERY.md#a-lost-or-damaged-database", report_of(node))
             }

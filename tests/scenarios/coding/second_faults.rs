@@ -1,13 +1,14 @@
 //! A second fault beside the first: read errors, rot and wrong shards cost nothing that is still on the disks.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::shard::{self, Scheme};
 use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::command::run;
 use kepler_tests::files::{Stored, read_all};
 use kepler_tests::placement;
 use kepler_tests::waits::eventually;
@@ -145,14 +146,7 @@ async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() 
     // The reader holds the wrong shard of one file, and the other data shard of the next. So both reads decode the wrong one.
     for (index, file) in files.iter().enumerate() {
         let shards = cluster.nodes.iter().map(|node| shard_of(node, file)).collect::<Result<Vec<_>>>()?;
-        let holder = shards.iter().position(|(name, _)| name.ends_with(".0")).context("no first shard")?;
-        let (id, path) = (ChunkId::parse_piece(&shards[holder].0)?, &shards[holder].1);
-        let right = fs::read(path)?;
-        let (payload, size) = shard::split(&right).context("no trailer")?;
-        let mut payload = payload.to_vec();
-        payload[0] ^= 1;
-        fs::write(path, Chunk::seal(file.chunk, size, id.shard().context("no shard")?, payload).bytes())?;
-
+        let (path, right) = falsify_first_shard(&shards, file)?;
         let reader = shards.iter().position(|(name, _)| name.ends_with(&format!(".{index}")));
         let reader = &cluster.nodes[reader.context("no data shard")?];
         let response =
@@ -161,4 +155,25 @@ async fn a_wrong_shard_with_a_valid_checksum_is_rebuilt_once_a_reader_notices() 
         eventually("the shard is rebuilt", async || fs::read(path).is_ok_and(|bytes| bytes == right)).await?;
     }
     read_all(&cluster, &files).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_scrub_finds_a_wrong_shard_that_nobody_reads() -> Result<()> {
+    let (cluster, files) = coded(3, 1, &QUIET).await?;
+    let shards = cluster.nodes.iter().map(|node| shard_of(node, &files[0])).collect::<Result<Vec<_>>>()?;
+    let (path, right) = falsify_first_shard(&shards, &files[0])?;
+    run(&cluster.nodes[0], 0, "scrub --all").await?;
+    eventually("the shard is rebuilt", async || fs::read(path).is_ok_and(|bytes| bytes == right)).await
+}
+
+/// Flips a bit under a valid checksum. Returns the shard's path, and its right bytes.
+fn falsify_first_shard<'a>(shards: &'a [(String, PathBuf)], file: &Stored) -> Result<(&'a Path, Vec<u8>)> {
+    let (name, path) = shards.iter().find(|(name, _)| name.ends_with(".0")).context("no first shard")?;
+    let right = fs::read(path)?;
+    let (payload, size) = shard::split(&right).context("no trailer")?;
+    let mut payload = payload.to_vec();
+    payload[0] ^= 1;
+    let first = ChunkId::parse_piece(name)?.shard().context("no shard")?;
+    fs::write(path, Chunk::seal(file.chunk, size, first, payload).bytes())?;
+    Ok((path, right))
 }

@@ -63,7 +63,7 @@
 		</div>
 		<p class="hint">{present ? `It uses ${bytes(present.used, settings.units)} now. ` : ''}Uploads beyond the quota are refused. Existing files are kept.</p>
 		{#if evicts}
-			<p class="error" role="alert">The trash and earlier versions of this folder are larger than that. The oldest of them will be deleted for good.</p>
+			<p class="error" role="alert">The trash and earlier versions of this folder are larger than that. The oldest of them will be deleted for good, and saves may be refused until then.</p>
 		{/if}
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	</form>

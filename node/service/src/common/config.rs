@@ -40,6 +40,8 @@ pub struct Limits {
     pub purged_quietly: u64,
     /// Multipart uploads that their sweep lists at a time.
     pub uploads_at_once: usize,
+    /// An upload without a new part for this long is aborted when space is short.
+    pub upload_idle_after: Duration,
     /// A page of S3 versions, of sizes or of the past ends early after this many names, so that no client is kept waiting.
     pub names_examined: usize,
     /// The rows of the log of changes that a page of recent files examines.
@@ -82,6 +84,7 @@ impl Default for Limits {
             usage_bytes: 8 << 20,
             purged_quietly: 32,
             uploads_at_once: 1_000,
+            upload_idle_after: Duration::from_secs(3_600),
             names_examined: 20_000,
             changes_examined: 10_000,
             inexact_names: 1_000,

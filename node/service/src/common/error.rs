@@ -134,7 +134,7 @@ pub enum WriteError {
         head: Option<Dot>,
     },
     /// A new or lower quota is smaller than its folder's history.
-    #[error("{folder} has {} of trash and earlier versions, and this quota would destroy the oldest of them", ByteSize(*history))]
+    #[error("{folder} has {} of trash and earlier versions. This quota destroys the oldest of them, and may refuse saves while they are too young for that", ByteSize(*history))]
     EvictsHistory { folder: Name, history: u64 },
     /// The cursor of a confirmed operation is no longer valid.
     #[error(

@@ -39,9 +39,6 @@ const DELETE_CONCURRENCY: usize = 8;
 /// After this time an unfinished upload is aborted and a completed one forgotten.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 
-/// An upload without a new part for this long was interrupted.
-const RUNNING_FOR: Duration = Duration::from_secs(3_600);
-
 /// A multipart upload.
 #[derive(Clone, Debug)]
 pub struct Upload {
@@ -200,10 +197,11 @@ impl Multipart {
         Ok(open)
     }
 
-    /// Aborts the uploads that have parts, but no new one for an hour. Returns the parts of all uploads. It catches up with the
+    /// Aborts the uploads that have parts, but are [idle](Limits::upload_idle_after). Returns the parts of all uploads. It catches up with the
     /// other members first.
     pub(crate) async fn abort_idle_uploads(self: &Arc<Self>) -> Result<BTreeSet<Dot>, WriteError> {
-        let since = UnixMillis(wall_clock().0.saturating_sub(RUNNING_FOR.as_millis() as u64));
+        let since =
+            UnixMillis(wall_clock().0.saturating_sub(self.limits.upload_idle_after.as_millis() as u64));
         let mut all_parts = BTreeSet::new();
         for Upload { id, name, .. } in self.uploads().await? {
             let parts = self.contents(id).await?;

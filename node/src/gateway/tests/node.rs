@@ -24,6 +24,7 @@ const LIMITS: Limits = Limits {
     usage_bytes: 1_000,
     purged_quietly: 4,
     uploads_at_once: 2,
+    upload_idle_after: Duration::ZERO,
     names_examined: 20,
     changes_examined: 50,
     inexact_names: 3,

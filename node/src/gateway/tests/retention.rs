@@ -207,6 +207,22 @@ async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
 }
 
 #[tokio::test]
+async fn an_upload_without_a_size_leaves_room_and_an_idle_one_goes_before_history() {
+    let gateway = Gateway::on(TestNode::ready_with(&[("CAPACITY", "2MB")]).await, Config::default()).await;
+    let keep = Keep::new(DAY, Some(Duration::ZERO)).unwrap();
+    gateway.node.root.set_history_policy(Folder::ROOT, Some(keep)).await.unwrap();
+    let old = put(&gateway, "f", &"o".repeat(100_000)).await;
+    put(&gateway, "f", "").await;
+
+    let upload = gateway.post("/v1/uploads", r#"{"name": "film"}"#).await.json();
+    let path = format!("/v1/uploads/{}", upload["id"].as_str().unwrap());
+    let send = async |bytes: usize| gateway.put(&format!("{path}/1"), "x".repeat(bytes)).await.status;
+    assert_eq!([send(1_870_000).await, send(1_830_000).await], [507, 200]);
+    until("the upload is aborted", async || gateway.get(&path).await.status == 404).await;
+    assert!(has_record(&gateway, "f", old).await);
+}
+
+#[tokio::test]
 async fn a_full_disk_evicts_history_beyond_the_minimum_and_then_refuses_writes_until_a_purge() {
     let settings = [("CAPACITY", "2MB"), ("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1")];
     let gateway = Gateway::on(TestNode::ready_with(&settings).await, Config::default()).await;

@@ -172,6 +172,18 @@ mod tests {
     }
 
     #[test]
+    fn a_deleted_row_leaves_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("db");
+        let has_text_after = |sql: &str| {
+            open_writer(&path).unwrap().execute_batch(sql).unwrap();
+            std::fs::read(&path).unwrap().windows(8).any(|bytes| bytes == b"password")
+        };
+        assert!(has_text_after("CREATE TABLE t (text); INSERT INTO t VALUES ('my password'), ('other')"));
+        assert!(!has_text_after("DELETE FROM t WHERE rowid = 1"));
+    }
+
+    #[test]
     fn a_failure_in_the_last_migration_leaves_the_released_schema() {
         let mut db = open_writer(Path::new(":memory:")).unwrap();
         MIGRATIONS[..17].iter().for_each(|sql| db.execute_batch(sql).unwrap());
