@@ -198,9 +198,7 @@ async fn move_beside_a_witness(loses_disk: bool) -> Result<()> {
         run(node, 0, command).await?;
     }
     ensure!(sent().await? == before && held(&cluster.nodes[2]).await? == 10, "file data was sent");
-    for command in ["rm --purge --force -r old", "rm --purge --force garbage"] {
-        run(node, 0, command).await?;
-    }
+    run(node, 0, "rm --purge --force old/0 old/1 old/2 old/3 old/recent old/fast garbage").await?;
 
     if loses_disk {
         cluster.nodes[0].kill();

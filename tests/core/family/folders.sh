@@ -92,7 +92,7 @@ put Family/later anna/later
 refuses 'there is no' ben cat Family/later
 refuses 'there is no' anna cat anna/later
 kepler rm Family/later
-trash_is "$ben_key" Family/c anna/Mistake/photo
+trash_is "$ben_key" Ours/c anna/Mistake/photo
 ben restore Family/c
 [ "$(ben cat Ours/c)" = b ]
 ok 'members, app keys, the quota and the trash follow a rename'
@@ -103,7 +103,7 @@ kepler access Films/ --write ben
 ben restore -r Films/ --at before
 ben_reads Films/old
 kepler rm -rf Films/
-trash_is "$ben_key" Family/c Films/old anna/Mistake/photo
+trash_is "$ben_key" Films/old anna/Mistake/photo
 ben restore Films/old
 ben_reads ben/Films/old
 kepler restore -r Films/

@@ -151,7 +151,7 @@ async fn what_could_not_be_published_is_listed_and_outlives_the_mount() -> Resul
     }
     ensure!(found.len() == 256, "{found:?}");
 
-    node.client().put(&quota).json(&json!({ "bytes": 1 })).send().await?.error_for_status()?;
+    node.client().put(&quota).json(&json!({ "bytes": 1, "force": true })).send().await?.error_for_status()?;
     ensure!(write(&mount, "unwanted", "text").is_err() && !mount.unmount()?);
     mount.start(&url, &["small", "--discard"])?;
     ensure!(!mount.path("unwanted").try_exists()?);

@@ -49,7 +49,7 @@ export async function whole(path: string, options: RequestOptions, onProgress: (
 				else if (line.type === 'progress') {
 					done = line.done;
 					onProgress({ done: before + done, total: before + line.total });
-				} else if (problems.size < MOST_PROBLEMS) problems.set(line.name, errorOf(line));
+				} else if (line.type === 'failed' && problems.size < MOST_PROBLEMS) problems.set(line.name, errorOf(line));
 			}
 		} catch (error) {
 			if (!(error instanceof Unreachable)) throw error;
