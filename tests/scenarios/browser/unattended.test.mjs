@@ -39,7 +39,7 @@ test('the health page shows every problem with its severity, start and remedy', 
 	const last = page.locator('[data-problem="disk"]').nth(4);
 	await last.getByText('Degraded').waitFor();
 	assert.equal(await last.locator('code').textContent(), 'kepler disk remove /mnt/5');
-	assert.equal(await last.getByRole('link').getAttribute('href'), '/settings/guide/disks#a-disk-that-drops-out');
+	assert.equal(await last.getByRole('link').getAttribute('href'), '/settings/guide?problem=disk');
 	assert.equal(await last.locator('time').getAttribute('datetime'), SINCE);
 	assert.match(await page.locator('[data-problem="of-a-later-release"]').textContent(), /^\s*Note\s*<b>a note<\/b>\s*$/);
 	await inspect(page, 'problems');

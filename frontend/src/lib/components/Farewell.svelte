@@ -90,10 +90,8 @@
 				<progress max={most} value={most - left} aria-label="Handed off"></progress>
 				<p class="hint number" role="status">{left === 0 ? 'All data is handed off.' : `${plural(left, 'chunk')} of ${count(most)} left to hand off`}</p>
 			{/if}
-		{:else if member.status === 'left'}
-			<p class="row"><Icon name="check" size={16} />It has left. Its data is on the other machines.</p>
-		{:else if member.status === 'dead' && !votes}
-			<p class="row"><Icon name="check" size={16} />It is off the roster, but still has the cluster's secrets. If it returns, it joins as a new machine.</p>
+		{:else if member.status === 'left' || (member.status === 'dead' && !votes)}
+			<p class="row"><Icon name="check" size={16} />It has left. It is off the roster, but may still have the cluster's secrets. If it returns, it joins as a new machine.</p>
 		{:else if member.status === 'dead'}
 			<p>
 				{gone === null ? 'It has been gone since before this machine started.' : `It has been gone for ${duration(gone)}.`}
