@@ -8,7 +8,7 @@ use kepler_types::node_id::NodeId;
 
 use super::{MemberPart, Problem};
 
-/// Who must answer a check, before a problem that it does not find counts as ended.
+/// The members that must answer a health check before a problem that it does not find counts as ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Proof {
     /// The members that have the problem.
