@@ -76,32 +76,37 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     let every_secs = every.map(|every| every.as_secs());
     // Fail before a person writes a password down, if the cluster cannot be asked.
     status::find(client, None).await?;
-    let mut shown_warnings = Vec::new();
-    let password = match &password_file {
-        Some(file) => secrets::read_password(file)?,
-        None => {
-            let mut proposal = BackupProposal::default();
-            proposal.name.clone_from(&name);
-            proposal.target.clone_from(&target);
-            proposal.s3.clone_from(&s3);
-            proposal.every_secs = every_secs;
-            proposal.append_only = append_only;
-            proposal.options = options.clone();
-            let mut check = check_proposal(client, &proposal).await?;
-            if check.lacks_bucket && is_interactive(output.is_json()) {
-                require_yes("The bucket does not exist, so its name may be mistyped. Create it?").await?;
-                proposal.create_bucket = true;
-                check = check_proposal(client, &proposal).await?;
-            }
-            let password = password_after(output, &check, &target).await?;
-            shown_warnings = check.warnings;
-            password
+    let given_password = password_file.as_deref().map(secrets::read_password).transpose()?;
+    let mut proposal = BackupProposal::default();
+    proposal.name.clone_from(&name);
+    proposal.target.clone_from(&target);
+    proposal.s3.clone_from(&s3);
+    proposal.every_secs = every_secs;
+    proposal.append_only = append_only;
+    proposal.options = options.clone();
+    if given_password.is_none() {
+        secrets::check_target(client, &target).await?;
+    }
+    let mut check = check_proposal(client, &proposal).await?;
+    // A script gives a password file, and may run on a terminal.
+    if check.lacks_bucket && given_password.is_none() && is_interactive(output.is_json()) {
+        require_yes("The bucket does not exist, so its name may be mistyped. Create it?").await?;
+        proposal.create_bucket = true;
+        check = check_proposal(client, &proposal).await?;
+    }
+    report_check(output, &check)?;
+    let password = match given_password {
+        Some(password) => password,
+        None if check.state == BackupTargetState::Repository => {
+            output.note("the target already has a repository, which needs its own password");
+            secrets::ask_password()?
         }
+        None => secrets::new_password(output, &target).await?,
     };
     let secrets = BackupSecrets { password, s3 };
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only, options };
     let added = client.call_with(endpoint::AddBackup, &new).send().await?;
-    for warning in added.warnings.iter().filter(|warning| !shown_warnings.contains(warning)) {
+    for warning in added.warnings.iter().filter(|warning| !check.warnings.contains(warning)) {
         output.note(warning);
     }
     let opened = wait(client, output, added, BackupTask::Open).await;
@@ -132,7 +137,6 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
 
 /// Has the cluster check a new backup and try its target.
 async fn check_proposal(client: &Client, proposal: &BackupProposal) -> Result<BackupCheck> {
-    secrets::check_target(client, &proposal.target).await?;
     match client.call_with(CheckNewBackup, proposal).send().await {
         // The machine with the disk is down.
         Err(error) if error.status() == Some(424) => Err(Failure::Unavailable(error.to_string()).into()),
@@ -140,8 +144,8 @@ async fn check_proposal(client: &Client, proposal: &BackupProposal) -> Result<Ba
     }
 }
 
-/// Reports a check. If the target is usable, gets the password of its repository, or makes a new one.
-async fn password_after(output: &Output, check: &BackupCheck, target: &str) -> Result<String> {
+/// Prints the warnings of a check, or fails if the target is unusable.
+fn report_check(output: &Output, check: &BackupCheck) -> Result<()> {
     match (&check.problem, &check.command) {
         (Some(problem), Some(command)) => {
             bail!("the backup was not added: {problem}. To allow it, run this on that machine:\n  {command}")
@@ -152,11 +156,7 @@ async fn password_after(output: &Output, check: &BackupCheck, target: &str) -> R
     for warning in &check.warnings {
         output.note(warning);
     }
-    if check.state == BackupTargetState::Repository {
-        output.note("the target already has a repository, which needs its own password");
-        return secrets::ask_password();
-    }
-    secrets::new_password(output, target).await
+    Ok(())
 }
 
 /// What the checks of a backup download, which a provider may bill.

@@ -11,13 +11,15 @@ use lettre::Message;
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, SinglePart};
 use lettre::transport::smtp;
-use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
+use reqwest::Url;
 use tokio::time::timeout;
 
 use self::login::{LoginError, Refusal, log_in};
 pub use self::settings::EmailSettings;
 use crate::quote::quote;
+use crate::trust;
 use crate::webhook::DeliveryFailure;
 
 /// For the whole exchange. lettre's own timeout does not cover a server that accepts the connection and stays silent.
@@ -89,8 +91,14 @@ async fn submit(settings: &EmailSettings, message: &Message) -> Result<AsyncSmtp
 /// The connection is encrypted if the server offers that.
 async fn connect(settings: &EmailSettings) -> Result<AsyncSmtpConnection, smtp::Error> {
     let host = settings.host();
-    let client = ClientId::default();
-    let tls = || TlsParameters::new(host.to_owned());
+    let client = client_id(settings);
+    let tls = || {
+        let mut parameters = TlsParameters::builder(host.to_owned());
+        for authority in trust::displaced_authorities() {
+            parameters = parameters.add_root_certificate(Certificate::from_der(authority.to_vec())?);
+        }
+        parameters.build()
+    };
     let implicit_tls = if settings.starts_with_tls() { Some(tls()?) } else { None };
     let address = (host, settings.port());
     let mut connection =
@@ -100,4 +108,11 @@ async fn connect(settings: &EmailSettings) -> Result<AsyncSmtpConnection, smtp::
         connection.starttls(tls()?, &client).await?;
     }
     Ok(connection)
+}
+
+/// The sender's domain, in ASCII. Some relays refuse a client that calls itself `[127.0.0.1]`.
+fn client_id(settings: &EmailSettings) -> ClientId {
+    let domain = settings.from.domain();
+    let url = Url::parse(&format!("http://{domain}")).ok();
+    ClientId::Domain(url.as_ref().and_then(Url::domain).unwrap_or(domain).to_owned())
 }

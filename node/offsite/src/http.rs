@@ -5,6 +5,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, anyhow};
 use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
 
+use crate::trust;
+
 const CONNECT_WITHIN: Duration = Duration::from_secs(15);
 
 pub fn client() -> Result<reqwest::Client> {
@@ -13,7 +15,9 @@ pub fn client() -> Result<reqwest::Client> {
 
 pub fn builder() -> reqwest::ClientBuilder {
     let builder = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
-    builder.connect_timeout(CONNECT_WITHIN).user_agent("KeplerFS")
+    let authorities = trust::displaced_authorities();
+    let authorities = authorities.iter().filter_map(|der| reqwest::Certificate::from_der(der).ok());
+    builder.tls_certs_merge(authorities).connect_timeout(CONNECT_WITHIN).user_agent("KeplerFS")
 }
 
 /// The cause of a failed request, without its URL, which may hold a secret.

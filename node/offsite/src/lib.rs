@@ -11,6 +11,7 @@
 //! | [`email`] | delivering an alert to an SMTP server |
 //! | [`acme`] | ordering a certificate, and asking when to renew it |
 //! | [`oidc`] | asking an OpenID Connect provider who has signed in |
+//! | `trust` | the certificate authorities that these clients accept |
 //! | `quote` | the words of an outside service in an error |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -25,6 +26,7 @@ pub mod oidc;
 mod quote;
 mod s3;
 mod storage;
+mod trust;
 pub mod webhook;
 
 pub use self::connection::{Connection, Options};

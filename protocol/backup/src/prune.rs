@@ -68,6 +68,18 @@ pub async fn prune(
     })
     .await
     .inspect_err(|error| damage.note_error(error))
+    .map_err(with_lasting_remedy)
+}
+
+/// Restoring an archived pack helps only one prune, since the bucket's rule archives further ones.
+fn with_lasting_remedy(error: Error) -> Error {
+    match error {
+        Error::Archived(why) => Error::Archived(format!(
+            "{why}. Every prune reads old packs, so remove the bucket's lifecycle rule, or add the backup again with \
+             --append-only"
+        )),
+        other => other,
+    }
 }
 
 fn expired(snapshots: &Snapshots, cluster: &str, keep: BackupRetention, now: UnixMillis) -> BTreeSet<Id> {

@@ -32,6 +32,7 @@ stops_at() {
 passes() { refuses 'type the password back' kepler backup add new "$1" </dev/null; }
 
 passes "n2:$work/usb/deep/repo"
+if grep 'same disk' said; then fail 'a warning for another file system'; fi
 [ -z "$(ls -A usb)" ] || fail 'the check left something on the disk'
 cheap_repository usb/repo
 stops_at "--set BACKUP_DIRS='$work/usb,$work/other'" "n2:$work/other"
@@ -58,6 +59,9 @@ passes $bucket/home
 AWS_SECRET_ACCESS_KEY=wrong stops_at SignatureDoesNotMatch $bucket
 provider key create --read bucket/ --json >reader
 AWS_ACCESS_KEY_ID=$(jq -r .id reader) AWS_SECRET_ACCESS_KEY=$(jq -r .secret reader) stops_at AccessDenied $bucket
+provider key create --read bucket/ --add bucket/ --json >adder
+AWS_ACCESS_KEY_ID=$(jq -r .id adder) AWS_SECRET_ACCESS_KEY=$(jq -r .secret adder) \
+  stops_at 'every run deletes its lock' $bucket/locked --append-only --password-file password
 provider key create --read typo/ --json >reader
 AWS_ACCESS_KEY_ID=$(jq -r .id reader) AWS_SECRET_ACCESS_KEY=$(jq -r .secret reader) \
   refuses 'create the missing bucket' add_at_terminal "${bucket%/*}/typo" <<<y

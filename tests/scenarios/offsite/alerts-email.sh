@@ -7,7 +7,7 @@ secret=Tr0ub4dor
 echo $secret >mail-password
 echo 'abcd efgh ijkl mnop' >app-password
 printf '%s\n' "anna@home.test:$secret" compact@home.test:abcdefghijklmnop "spaced@home.test:{SHA}$(printf %s "$(<app-password)" | openssl sha1 -binary | base64)" >accounts
-for name in trusted unknown; do
+for name in trusted system unknown; do
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name -keyout $name.key -out $name.pem \
     -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE 2>/dev/null
 done
@@ -44,7 +44,10 @@ start_mailpit 587 "${secure[@]}" --smtp-require-starttls
 start_mailpit 465 "${secure[@]}" --smtp-require-tls
 start_mailpit 588 --smtp-tls-cert unknown.pem --smtp-tls-key unknown.key --smtp-auth-accept-any
 start_mailpit 25 --smtp-auth-accept-any --smtp-auth-allow-insecure
-configure 1 "SSL_CERT_FILE=$work/trusted.pem" LOG_LEVEL=debug
+start_mailpit 586 --smtp-tls-cert system.pem --smtp-tls-key system.key --smtp-require-starttls
+mount -t tmpfs tmpfs /etc/ssl/certs
+cp system.pem /etc/ssl/certs
+configure 1 "SSL_CERT_FILE=$work/trusted.pem" SSL_CERT_DIR= LOG_LEVEL=debug
 cluster 1
 
 is_refused 'the password was not sent' 127.0.0.1:25
@@ -54,6 +57,9 @@ refuses 'give --password-file' add 127.0.0.1 --user anna
 refuses 'cannot be used with' add 127.0.0.1 --heartbeat
 refuses 'cannot be used with' kepler alert add http://127.0.0.1:8000/ --user anna
 ok 'a password needs a verified server'
+
+kepler alert test "$(add 127.0.0.1:586)"
+ok "SSL_CERT_FILE adds to the system's authorities"
 
 kepler alert test "$(add 127.0.0.1:25)"
 last_mail_has 25 'This is a test'

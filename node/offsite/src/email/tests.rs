@@ -4,7 +4,7 @@ use kepler_api::NewEmailAlert;
 
 use super::login::{LoginError, Refusal};
 use super::settings::MAX_FIELD;
-use super::{EmailSettings, compose};
+use super::{EmailSettings, client_id, compose};
 use crate::webhook::DeliveryFailure;
 
 fn settings(change: impl FnOnce(&mut NewEmailAlert)) -> Result<EmailSettings, &'static str> {
@@ -120,4 +120,12 @@ fn only_a_permanent_refusal_holds_the_next_login_back() {
         let failure = DeliveryFailure::from(LoginError::Refused(Refusal::of(code, text), code));
         assert!(failure.retry_after.is_some() == waits && failure.reason.contains(words), "{failure:?}");
     }
+}
+
+#[test]
+fn the_greeting_names_the_domain_of_the_sender() {
+    let greeting =
+        |from: &str| client_id(&settings(|it| it.from = Some(from.to_owned())).unwrap()).to_string();
+    assert_eq!(greeting("nas@example.org"), "example.org");
+    assert_eq!(greeting("nas@müller.example"), "xn--mller-kva.example");
 }

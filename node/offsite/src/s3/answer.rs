@@ -11,7 +11,8 @@ use crate::quote::{quote, start_of, unescape, without_markup};
 const MIN_HIDDEN_KEY_ID: usize = 12;
 
 /// Garage, for one, reports an exceeded quota as `AccessDenied`, so only the message shows it.
-const SIGNS_OF_FULL: [&str; 5] = ["quota", "cap exceeded", "is full", "no space", "insufficient storage"];
+const SIGNS_OF_FULL: [&str; 5] =
+    ["quota", "storage cap exceeded", "is full", "no space", "insufficient storage"];
 
 #[derive(Clone)]
 pub struct Answer {
@@ -97,6 +98,10 @@ impl Answer {
         Some(match (self.status.as_u16(), &*code) {
             (429, _) | (_, "SlowDown") => "the server keeps failing or throttling",
             (status, _) if status == 507 || is_full => "the target is full or over its quota",
+            // Backblaze B2 also caps each day's downloads and requests.
+            _ if message.contains("cap exceeded") => {
+                "the account has reached a daily cap, so raise that at the provider, or wait a day"
+            }
             _ if self.wants_virtual_host() => {
                 "give the server's host name, and begin the target with s3+vhost:"
             }
@@ -169,6 +174,13 @@ mod tests {
             assert!(full.ends_with("; the target is full or over its quota"), "{full}");
         }
         assert!(refusal(403, "AccessDenied", "Access Denied.").contains("Denied; check AWS_ACCESS_KEY_ID"));
+    }
+
+    #[test]
+    fn a_cap_on_downloads_is_not_a_full_bucket() {
+        let message = "Cannot download file, download bandwidth or transaction (Class B) cap exceeded.";
+        let refused = refusal(403, "AccessDenied", message);
+        assert!(refused.contains("; the account has reached a daily cap"), "{refused}");
     }
 
     #[test]

@@ -71,6 +71,8 @@ pub async fn try_bucket<F: Future<Output = Result<()>>>(
     let lock = Folder::Locks.path(probe_id()?);
     s3.put(&lock, Bytes::new()).await?;
     let inspected = while_stored(format!("{bucket}/{}", s3.key(&lock))).await;
-    s3.delete(&lock).await?;
+    s3.delete(&lock)
+        .await
+        .context("every run deletes its lock, so no rule of the bucket may protect the folder locks/")?;
     inspected.map(|()| contents)
 }

@@ -60,6 +60,8 @@ fn an_archived_pack_is_not_damaged() {
     block_on(world.back_up("a", &state)).unwrap();
     world.archived.replace(world.paths(Folder::Data));
     assert!(matches!(block_on(world.check()), Err(Error::Archived(_))));
+    let refusal = block_on(world.prune()).unwrap_err().to_string();
+    assert!(refusal.contains("lifecycle rule") && refusal.contains("--append-only"), "{refusal}");
     assert_eq!(block_on(world.back_up("a", &state)).unwrap().read_bytes, 0);
     let damage = world.damage.take();
     assert!(damage.packs == 0 && !damage.is_broken, "{damage:?}");
