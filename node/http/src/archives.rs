@@ -1,6 +1,7 @@
 //! Folders as ZIP archives, and addresses from which a browser can download them.
 //!
-//! A selection travels in the address, compressed, so that every node can serve it and none has to remember it.
+//! A selection travels in the address, compressed, so that every node can serve it and none has to remember it. Only for one
+//! that is too long does the address have a reference instead.
 
 use std::io::{Read as _, Write as _};
 
@@ -38,7 +39,11 @@ pub(crate) async fn get(mut call: Call, params: GetArchive) -> Result<Response, 
     // An archive has no date: deleting a file changes it too.
     call.headers.remove(header::IF_MODIFIED_SINCE);
     let folder = url::prefix(params.folder)?;
-    let selection = params.selection.map(|text| resolve(&folder, &unpack(&text)?)).transpose()?;
+    let mut selection = None;
+    if let Some(text) = params.selection {
+        let packed = call.services.resolve_selection(text).await.ok_or_else(selection_lost)?;
+        selection = Some(resolve(&folder, &unpack(&packed)?)?);
+    }
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
     let length = archive.length;
     let consistency = archive.consistency;
@@ -90,8 +95,11 @@ pub(crate) async fn link(
     let api::NewArchive { folder, names } = new;
     let folder = url::folder(&folder)?;
     let selection = names.as_deref().map(|names| resolve(&folder, names)).transpose()?;
-    let packed = names.map(pack).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
+    let packed = match names.map(pack).transpose()? {
+        Some(long) if long.len() > MAX_SELECTION_CHARS => Some(call.services.keep_selection(long)),
+        short => short,
+    };
     let subject = Subject::Archive { folder: folder.clone(), selection: packed.clone() };
     let ticket = call.shared.config.access.tickets().issue(wall_clock(), &call.caller.id, &subject);
     let ticket =
@@ -122,8 +130,7 @@ fn pack(mut names: Vec<String>) -> Result<String, Failure> {
     names.sort_unstable();
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
     let deflated = encoder.write_all(names.join("\n").as_bytes()).and_then(|()| encoder.finish());
-    let packed = URL_SAFE_NO_PAD.encode_to_string(deflated.map_err(Failure::internal)?);
-    if packed.len() <= MAX_SELECTION_CHARS { Ok(packed) } else { Err(selection_too_large()) }
+    Ok(URL_SAFE_NO_PAD.encode_to_string(deflated.map_err(Failure::internal)?))
 }
 
 fn unpack(packed: &str) -> Result<Vec<String>, Failure> {
@@ -136,6 +143,11 @@ fn unpack(packed: &str) -> Result<Vec<String>, Failure> {
         return Err(selection_too_large());
     }
     Ok(text.split('\n').take(MAX_SELECTED + 1).map(str::to_owned).collect())
+}
+
+fn selection_lost() -> Failure {
+    let detail = "the node that kept this selection is down or has dropped it: start the download again";
+    Failure::new(StatusCode::NOT_FOUND, "not-found", detail)
 }
 
 fn selection_too_large() -> Failure {

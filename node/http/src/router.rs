@@ -87,6 +87,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(shares::create),
         handle(shares::get),
         handle_json(shares::change),
+        handle(shares::linked_names),
         handle(shares::ended),
         handle(keys::login_certificate),
         handle(keys::login),

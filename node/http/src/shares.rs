@@ -1,7 +1,7 @@
-//! Handlers that share a selection, show a link again, extend it, and list the links that have ended.
+//! Handlers that share a selection, show a link again, extend it, and list what is linked and which links have ended.
 
-use kepler_api::endpoint::{ChangeShare, CreateShare, GetShare, ListEndedLinks};
-use kepler_api::{CreatedKey, EndedLinks, MAX_SHARED, NewShare, ShareChange};
+use kepler_api::endpoint::{ChangeShare, CreateShare, GetShare, ListEndedLinks, ListLinkedNames};
+use kepler_api::{CreatedKey, EndedLinks, LinkedNames, MAX_SHARED, NewShare, ShareChange};
 
 use crate::error::Failure;
 use crate::keys::check_lifetime;
@@ -29,6 +29,10 @@ pub(crate) async fn change(
 ) -> Result<CreatedKey, Failure> {
     check_lifetime(change.expires_in_secs)?;
     Ok(call.services.change_link(&params.id, change).await?)
+}
+
+pub(crate) async fn linked_names(call: Call, params: ListLinkedNames) -> Result<LinkedNames, Failure> {
+    Ok(call.services.linked_names(&params.prefix.unwrap_or_default(), params.after).await?)
 }
 
 pub(crate) async fn ended(call: Call, params: ListEndedLinks) -> Result<EndedLinks, Failure> {

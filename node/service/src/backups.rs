@@ -42,7 +42,7 @@ use tokio::task::JoinHandle;
 use self::holds::HoldSweeper;
 use self::last_replica::LastReplica;
 pub(crate) use self::last_replica::repair_notes;
-pub(crate) use self::registry::{last_runs, paused, problems};
+pub(crate) use self::registry::{LastRuns, last_runs, paused, problems};
 pub use self::restore::BackupRestoreStream;
 use self::restore::OpenSnapshot;
 use crate::history::{History, HistoryServices, Sweeper};

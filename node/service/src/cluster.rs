@@ -424,25 +424,29 @@ impl Cluster {
         let mut events = Vec::new();
         let mut silent = away;
         let mut measured = BTreeMap::new();
+        let mut counted = BTreeMap::new();
         for (node, answer) in answers {
-            let Some(Answer::Recent(wire::Recent { samples, events: told })) = answer else {
+            let Some(Answer::Recent(wire::Recent { samples, events: told, bursts })) = answer else {
                 silent.insert(node);
                 continue;
             };
             events.extend(told.into_iter().filter_map(|Told { at, number, event }| {
                 let event = serde_json::from_str(&event).ok()?;
-                Some((at, api::PastEvent { node, at, number, event }))
+                Some(api::PastEvent { node, at, number, event })
             }));
             measured.insert(node, samples);
+            counted.insert(node, bursts);
         }
-        events.sort_by_key(|(at, event)| (*at, event.node, event.number));
+        events.sort_by_key(|event| (event.at, event.node, event.number));
+        let bursts = recent::bursts::choose(counted, &mut events);
         let cluster = all.then(|| recent::sum(measured.values().map(Vec::as_slice)));
         api::Recent {
             node: me,
             interval_secs: recent::EVERY.as_secs(),
             samples: measured.remove(&me).unwrap_or_default(),
             cluster,
-            events: events.into_iter().map(|(_, event)| event).collect(),
+            events,
+            bursts,
             silent: silent.into_iter().collect(),
         }
     }

@@ -768,6 +768,14 @@ impl GuardedServices {
             }
             _ => true,
         });
+        recent.bursts.retain(|burst| {
+            let is_in_history = match burst.folder.parse::<Name>() {
+                Ok(folder) => access.as_ref().is_ok_and(|access| access.reaches(&folder, burst.first_at)),
+                // The whole store.
+                Err(_) => self.caller.sees_history(),
+            };
+            self.caller.may_all(Right::Read, &burst.folder) && is_in_history
+        });
         recent
     }
 

@@ -180,6 +180,7 @@ impl Services {
                 Question::TryBackupFolder(path) => {
                     minicbor::to_vec(self.disks.answer_about_folder(&path).await)
                 }
+                Question::ArchiveSelection(hash) => minicbor::to_vec(self.archives.long_selections.own(hash)),
                 Question::Discard(abandoned) => minicbor::to_vec(self.discards.answer(abandoned).await),
                 Question::EnterRound(plan, round) => {
                     minicbor::to_vec(self.lock_out_rounds.answer(sender, plan, round).await)

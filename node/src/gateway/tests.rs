@@ -16,6 +16,7 @@ mod first_run;
 mod history;
 mod isolation;
 mod last_replica;
+mod linked_names;
 mod links;
 mod local_name;
 mod moves;

@@ -40,6 +40,9 @@ pub struct BackupCheck {
     /// Whether the bucket does not exist, so that nothing was tried. Its name may be mistyped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_bucket: bool,
+    /// Whether the folder is on a file system that holds its machine's data, so that one failed disk takes both.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_data_disk: bool,
     /// Why the target is unusable.
     pub problem: Option<String>,
     /// The command that allows the folder, to be run on its machine.

@@ -184,8 +184,14 @@ pub struct BackupRestorePlan {
     pub copies: usize,
     /// Whether the restore sets that redundancy, because the backup's cluster had it.
     pub sets_redundancy: bool,
-    /// Whether users and settings are restored too.
+    /// Whether the users and settings that the cluster lacks are restored too.
     pub with_settings: bool,
+    /// The number of users that come back. A user who was removed from this cluster does not.
+    #[serde(default)]
+    pub new_users: u64,
+    /// Whether any key, quota, policy, setting of a bucket or sign-in provider comes back.
+    #[serde(default)]
+    pub has_new_settings: bool,
 }
 
 /// `POST /v1/backup-restore`

@@ -176,7 +176,7 @@ operations! {
     SignOut, ListSharing, GetSharing, ChangeSharing,
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
 
-    CreateShare, GetShare, ChangeShare, ListEndedLinks, ConfirmPassword, CreateCredentials,
+    CreateShare, GetShare, ChangeShare, ListLinkedNames, ListEndedLinks, ConfirmPassword, CreateCredentials,
     IssueLoginCertificate, GetLogin,
 
     CreateSecondFactorSession, ListSecondFactors, CreateSecondFactorSeed, EnableSecondFactor,

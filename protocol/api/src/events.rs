@@ -183,9 +183,38 @@ pub struct Recent {
     pub cluster: Option<Vec<Sample>>,
     /// What happened, the oldest first.
     pub events: Vec<PastEvent>,
+    /// The earlier writes that `events` has no room for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bursts: Vec<WriteBurst>,
     /// Members that were asked and did not answer.
     #[serde(default)]
     pub silent: Vec<NodeId>,
+}
+
+/// Writes that followed each other closely.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct WriteBurst {
+    /// The caller that made them; absent for several callers, and for the store's own writes.
+    #[n(0)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<CallerId>,
+    /// The deepest folder that contains all their names; empty for the whole store.
+    #[n(1)]
+    pub folder: String,
+    /// When the first was made, RFC 3339.
+    #[n(2)]
+    pub first_at: UnixMillis,
+    /// When the last was made, RFC 3339.
+    #[n(3)]
+    pub last_at: UnixMillis,
+    /// How many saved a file or a folder.
+    #[n(4)]
+    pub saved: u64,
+    /// How many deleted one.
+    #[n(5)]
+    pub deleted: u64,
 }
 
 /// What was measured at one time.

@@ -16,7 +16,7 @@
 //! | `lock_out` | locking a stolen machine out |
 //! | `second_factor` | authenticator apps and recovery codes |
 //! | `oidc` | signing in through an OpenID Connect provider |
-//! | `shares` | links to a selection, changing a link, and ended links |
+//! | `shares` | links to a selection, changing a link, linked names, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `address` | the cluster's name in the home network |

@@ -2,14 +2,18 @@
 //!
 //! Samples are taken every [`EVERY`] and kept for an hour. Of events the latest are kept, and what happens
 //! often (writes, chunks that move) pushes out only its like: a storm of uploads leaves the last death in the log.
+//! The writes that are pushed out are counted in [`bursts`].
 //! All of it is bounded, lives in memory and decides nothing; a restart begins anew.
+
+pub mod bursts;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use kepler_types::time::{Instant, UnixMillis};
 
-use crate::{Event, Sample};
+use self::bursts::BurstLog;
+use crate::{Event, Sample, WriteBurst};
 
 /// How far samples lie apart.
 pub const EVERY: Duration = Duration::from_secs(10);
@@ -60,6 +64,7 @@ pub struct Recent {
     samples: VecDeque<Sample>,
     often: VecDeque<Happened>,
     seldom: VecDeque<Happened>,
+    bursts: BurstLog,
     last: Option<(Instant, Counts)>,
     due: Instant,
     number: u64,
@@ -103,7 +108,9 @@ impl Recent {
         let often = matches!(event, Event::Written { .. } | Event::Moved { .. });
         let happened = Happened { at, number: self.number, event };
         if often {
-            push(&mut self.often, happened, MOST_OFTEN);
+            if let Some(oldest) = push(&mut self.often, happened, MOST_OFTEN) {
+                self.bursts.count(at, &oldest);
+            }
         } else {
             push(&mut self.seldom, happened, MOST_SELDOM);
         }
@@ -121,13 +128,18 @@ impl Recent {
         found.sort_by_key(|happened| happened.number);
         found
     }
+
+    /// The writes that [`Recent::events`] lacks, in the bursts that ended after `since`.
+    pub fn bursts(&self, since: UnixMillis) -> Vec<WriteBurst> {
+        self.bursts.after(since)
+    }
 }
 
-fn push<T>(ring: &mut VecDeque<T>, item: T, most: usize) {
-    if ring.len() >= most {
-        ring.pop_front();
-    }
+/// Returns the item that was pushed out.
+fn push<T>(ring: &mut VecDeque<T>, item: T, most: usize) -> Option<T> {
+    let oldest = if ring.len() >= most { ring.pop_front() } else { None };
     ring.push_back(item);
+    oldest
 }
 
 /// The samples of several members added up, in slots of [`EVERY`] by their wall clocks. A member's timer and a slot's

@@ -1,5 +1,7 @@
 //! The shapes of share links, beyond what they have in common with keys.
 
+use std::collections::BTreeSet;
+
 use kepler_types::access::KeyId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -39,6 +41,17 @@ pub struct ShareChange {
     /// When the link expires, in seconds from now; by default never.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_in_secs: Option<u64>,
+}
+
+/// One page of `GET /v1/linked-names`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct LinkedNames {
+    /// The files and folders. A name can be on several pages, and a page can be empty although more follow.
+    pub names: BTreeSet<Name>,
+    /// Pass as `after` to go on; absent on the last page.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub next: Option<KeyId>,
 }
 
 /// One page of `GET /v1/ended-links`.

@@ -19,7 +19,7 @@ use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
 
 pub use self::condition::{FillStage, NodeCondition, RestoreReport};
-use crate::{Action, DiskAction, DiskStatus, NodeHealth, Sample};
+use crate::{Action, DiskAction, DiskStatus, NodeHealth, Sample, WriteBurst};
 
 /// The most chunks that a question or an answer lists.
 pub const MAX_CHUNKS: usize = 1_024;
@@ -114,6 +114,9 @@ pub enum Question {
         #[n(2)]
         is_large: bool,
     },
+    /// The encoded selection of an archive with this hash. The reply is an `Option<String>`.
+    #[n(101)]
+    ArchiveSelection(#[n(0)] ChunkId),
 }
 
 /// What is answered.
@@ -170,6 +173,9 @@ pub enum Answer {
         /// Whether a repository is in it already.
         #[n(0)]
         has_repository: bool,
+        /// Whether it is on a file system that holds the member's data. An earlier release does not say.
+        #[n(1)]
+        is_on_data_disk: Option<bool>,
     },
     /// To [`Question::TryBackupFolder`]: the folder is outside the member's `BACKUP_DIRS`.
     #[n(44)]
@@ -369,6 +375,10 @@ pub struct Recent {
     /// What happened; at most [`MAX_EVENT_BYTES`], the latest.
     #[n(1)]
     pub events: Vec<Told>,
+    /// The writes before those.
+    #[n(2)]
+    #[cbor(default, skip_if = "Vec::is_empty")]
+    pub bursts: Vec<WriteBurst>,
 }
 
 /// An event as text: one of a kind that a node does not know is left out, not the answer.
@@ -523,6 +533,7 @@ mod tests {
             Answer::Recent(Recent {
                 samples: vec![Sample { at: UnixMillis(9), queue: 3, ..Sample::default() }],
                 events: vec![Told { at: UnixMillis(9), number: 1, event: "{}".to_owned() }],
+                bursts: Vec::new(),
             }),
             Answer::Health(Box::new(repairing), None),
             Answer::Page(Page { chunks: vec![unneeded], last: true, total: 1 }),
@@ -691,9 +702,15 @@ mod tests {
         hold("disks.answer.Disks", &[Answer::Disks(Vec::new())]);
         hold("disks.answer.NoSuchDisk", &[Answer::NoSuchDisk("no".to_owned())]);
         hold("disks.answer.Failed", &[Answer::DiskFailed("no".to_owned())]);
-        hold("disks.answer.UsableFolder", &[Answer::UsableFolder { has_repository: true }]);
+        let usable = |is_on_data_disk| Answer::UsableFolder { has_repository: true, is_on_data_disk };
+        hold("disks.answer.UsableFolder", &[None, Some(true)].map(usable));
         let unlisted = Answer::UnlistedFolder { listed: vec!["/a".to_owned()], is_system_service: false };
         hold("disks.answer.UnlistedFolder", &[unlisted]);
+    }
+
+    #[test]
+    fn the_question_for_a_selection_keeps_its_bytes() {
+        hold("archive.request.Selection", &[Question::ArchiveSelection(ChunkId::of(Codec::Raw, b"a"))]);
     }
 
     #[test]
@@ -768,7 +785,14 @@ mod tests {
             moving: wide,
         };
         let told = Told { at: UnixMillis(wide), number: wide, event: "e".repeat(MAX_EVENT_BYTES / 500) };
-        let recent = Recent { samples: vec![sample; crate::recent::MOST_SAMPLES], events: vec![told; 500] };
+        let (first_at, last_at) = (UnixMillis(wide), UnixMillis(wide));
+        let burst =
+            WriteBurst { by: None, folder: "f".repeat(1_024), first_at, last_at, saved: wide, deleted: wide };
+        let recent = Recent {
+            samples: vec![sample; crate::recent::MOST_SAMPLES],
+            events: vec![told; 500],
+            bursts: vec![burst; crate::recent::bursts::MAX_BURSTS],
+        };
         assert!(minicbor::to_vec(Answer::Recent(recent)).unwrap().len() < 1 << 20);
     }
 }

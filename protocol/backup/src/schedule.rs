@@ -15,7 +15,7 @@ use kepler_types::record::{Cbor, Record, marker_encoding};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
-pub use self::report::{Fault, FaultKind};
+pub use self::report::{Fault, FaultKind, ON_DATA_DISK};
 use crate::age;
 use crate::check::Damage;
 use crate::format::Id;
@@ -170,6 +170,10 @@ pub struct State {
     #[n(16)]
     #[cbor(default, skip_if = "is_default")]
     pub is_paused: bool,
+    /// Whether the repository was on a file system with its machine's data when it was last opened.
+    #[n(17)]
+    #[cbor(default, skip_if = "is_default")]
+    pub is_on_data_disk: bool,
 }
 
 /// The settings after an admin's change. They are part of the state, so no task can be claimed with outdated ones.
@@ -212,7 +216,9 @@ pub struct Lease {
 pub struct Outcome {
     /// The repository that it opened.
     pub repository: Option<Id>,
-    /// When it did that, by its runner's clock.
+    /// Whether that is on a file system with its machine's data.
+    pub is_on_data_disk: bool,
+    /// When it opened the repository, by its runner's clock.
     pub began_at: UnixMillis,
     /// Whether a run stored packs before the target or the cluster failed.
     pub was_cut_off: bool,
@@ -342,6 +348,9 @@ impl State {
             BackupTask::Run => state.note_run(&outcome, lease.renewed_at),
             BackupTask::Prune => state.note_prune(&outcome),
             BackupTask::Open | BackupTask::Check => {}
+        }
+        if outcome.repository.is_some() {
+            state.is_on_data_disk = outcome.is_on_data_disk;
         }
         let Outcome { repository, snapshot, damage, error, .. } = outcome;
         state.record(BackupAttempt { task, ended_at: lease.renewed_at, error });

@@ -64,8 +64,10 @@ pub struct SummaryFacts<'a> {
     pub shows_space: bool,
     /// The advice to keep two copies, if a small machine costs most of the room.
     pub room_advice: Option<&'a Advice>,
-    /// The time of the newest complete snapshot of any backup.
+    /// The time of the newest complete snapshot that is not on a disk with the data.
     pub last_backup: Option<UnixMillis>,
+    /// For each backup on such a disk, the time of its newest complete snapshot.
+    pub backups_on_data_disk: &'a [Option<UnixMillis>],
     /// The backups whose last run failed. Health reports one only when it is late.
     pub failed_backups: &'a [String],
     /// The alerts whose last test failed.

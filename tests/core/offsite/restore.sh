@@ -22,11 +22,12 @@ rule='<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>9</Days></DefaultRete
 s3_request PUT 'ledger?object-lock=' \
   --data "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>$rule</ObjectLockConfiguration>"
 cheap_repository usb/repo
-kepler backup add usb "$target" --password-file password >/dev/null
+says 'on the same disk as the files' kepler backup add usb "$target" --password-file password
 first=$(kepler backup run usb --wait --json | jq --raw-output .last.id)
 kepler put --quiet --force - anna/thesis <<<final
 kepler backup run usb --wait >/dev/null
 
+grep -F 'but on the same disk as the files' <(curl --fail --silent --oauth2-bearer "$api_token" "$KEPLER_URL/v1/summary")
 says "$first" kepler backup snapshots usb
 refuses 'there is no backup' kepler backup snapshots other
 refuses 'may not operate' kepler --token "$anna" backup restore usb anna/thesis
@@ -36,6 +37,7 @@ kepler rm anna/notes/a anna/notes-b
 before=$(kepler ls -r --json anna/)
 says 'would replace anna/thesis' kepler backup restore usb --dry-run --replace --snapshot "$first"
 grep -F 'would create anna/notes/a' said
+grep -F '0 users and no settings' said
 [ "$(kepler ls -r --json anna/)" = "$before" ] || fail 'a dry run has written'
 kepler backup restore usb anna/notes --json | jq --slurp --exit-status 'map(.restored) == [1]'
 kepler backup restore usb anna/thesis --snapshot "$first" --to old/ >/dev/null
@@ -55,6 +57,7 @@ crash 1 2 3
 CAPACITY=2MB cluster 1
 refuses 'the files may not fit' restore_all
 grep -F 'the old cluster used 2+1, but 2+1 needs 3 members' said
+grep -F '1 user and the missing settings' said
 says anna kepler user list
 says '90 days' kepler history /
 if kepler --token "$anna" ls anna/; then fail 'a device sees a half-restored folder'; fi

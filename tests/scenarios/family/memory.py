@@ -312,6 +312,7 @@ def shares(_):
     link = member("POST /v1/shares", {"folder": "anna/", "names": ["selected"]})["id"]
     member("PATCH /v1/shares/{id}", {"expires_in_secs": 60}, id=link)
     member("GET /v1/shares/{id}", id=link)
+    member("GET /v1/linked-names")
     member("DELETE /v1/files/{name}", name="anna/selected")
     member("GET /v1/ended-links")
     member("DELETE /v1/keys/{id}", id=link)

@@ -85,6 +85,10 @@ fn describe_plan(plan: &BackupRestorePlan) -> String {
         format!("redundancy  {redundancy}"),
     ];
     if plan.with_settings {
+        let settings = if plan.has_new_settings { "the missing settings" } else { "no settings" };
+        lines.push(format!("adds        {} and {settings}", count(plan.new_users, "user")));
+    }
+    if plan.new_users > 0 || plan.has_new_settings {
         lines.push("order       users and settings, files, then devices and access keys".to_owned());
     }
     lines.join("\n")

@@ -3,6 +3,7 @@
 use anyhow::{anyhow, ensure};
 use kepler_api::wire::Answer;
 use kepler_api::{BackupCheck, BackupProposal, BackupTargetState, RecoverySteps, S3Credentials, shell_word};
+use kepler_backup::schedule::ON_DATA_DISK;
 use kepler_backup::target::Target;
 use kepler_offsite::{BucketContents, try_bucket};
 use kepler_types::node_id::NodeId;
@@ -37,8 +38,18 @@ impl Backups {
 
     async fn check_folder(&self, node: NodeId, path: &str) -> Result<BackupCheck, AdminError> {
         match self.disks.ask_about_folder(node, path).await {
-            Ok(Answer::UsableFolder { has_repository: true }) => Ok(found(BackupTargetState::Repository)),
-            Ok(Answer::UsableFolder { has_repository: false }) => Ok(found(BackupTargetState::Empty)),
+            Ok(Answer::UsableFolder { has_repository, is_on_data_disk }) => {
+                let mut check = found(if has_repository {
+                    BackupTargetState::Repository
+                } else {
+                    BackupTargetState::Empty
+                });
+                if is_on_data_disk == Some(true) {
+                    check.is_on_data_disk = true;
+                    check.warnings.push(ON_DATA_DISK.to_owned());
+                }
+                Ok(check)
+            }
             Ok(Answer::UnlistedFolder { listed, is_system_service }) => {
                 let mut check =
                     unusable(format!("{path} is not in a folder of {node}'s BACKUP_DIRS setting"));

@@ -317,12 +317,30 @@ fn problem_of(backup: &str, fault: &Fault<'_>) -> HealthProblem {
     faulty_backup(&problem(backup.to_owned()), backup, &fault.text, fault.error)
 }
 
-/// The time of the newest complete snapshot of any backup, and the backups whose last run failed.
-pub async fn last_runs(records: &Records) -> Result<(Option<UnixMillis>, Vec<String>), ReadError> {
-    let all = local(records).await?;
-    let newest = all.iter().filter_map(|(.., state)| state.complete_at).max();
-    let failed = all.into_iter().filter(|(.., state)| state.has_run_failed());
-    Ok((newest, failed.map(|(name, ..)| name).collect()))
+/// What the summary says of the backups' runs.
+#[derive(Default)]
+pub struct LastRuns {
+    /// The time of the newest complete snapshot that is not on a disk with the data.
+    pub newest: Option<UnixMillis>,
+    /// For each backup on such a disk, the time of its newest complete snapshot.
+    pub on_data_disk: Vec<Option<UnixMillis>>,
+    /// The backups whose last run failed.
+    pub failed: Vec<String>,
+}
+
+pub async fn last_runs(records: &Records) -> Result<LastRuns, ReadError> {
+    let mut runs = LastRuns::default();
+    for (name, _, state) in local(records).await? {
+        if state.is_on_data_disk {
+            runs.on_data_disk.push(state.complete_at);
+        } else {
+            runs.newest = runs.newest.max(state.complete_at);
+        }
+        if state.has_run_failed() {
+            runs.failed.push(name);
+        }
+    }
+    Ok(runs)
 }
 
 /// The names of the backups that a reset of the keys has paused.

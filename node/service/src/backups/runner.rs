@@ -11,6 +11,7 @@ use kepler_api::{BackupProgress, BackupTask};
 use kepler_backup::io;
 use kepler_backup::repository::Repository;
 use kepler_backup::schedule::{Backup, LEASE, Lease, Outcome, State};
+use kepler_backup::target::Target;
 use kepler_backup::task::Task;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
@@ -26,6 +27,7 @@ use super::source::ClusterSource;
 use super::{Backups, failed, on_own_thread};
 use crate::WriteError;
 use crate::common::steps::{is_no_fault_of_task, step_after};
+use crate::storage::MemberDisks;
 
 /// How often the records are read while the node is not idle.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -259,6 +261,9 @@ impl Job {
         };
         if state.repository.is_none() {
             outcome.damage = Box::pin(backups.begin_use(backup, &io, repository.id)).await?;
+        }
+        if let Ok(Target::Disk { path, .. }) = backup.target.parse() {
+            outcome.is_on_data_disk = MemberDisks::is_on_data_disk(&backups.handles.store, path.as_ref());
         }
         let mut time = backups.sweeper.agreed_time().await.map_err(failed)?;
         if self.task == BackupTask::Run {

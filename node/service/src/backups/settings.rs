@@ -2,6 +2,7 @@
 
 mod coverage;
 mod oidc;
+mod preview;
 mod second_factors;
 
 use std::collections::BTreeMap;
@@ -176,12 +177,7 @@ impl Backups {
         Box::pin(self.import_second_factors(settings)).await?;
         let mut written = self.put_missing(settings.users.clone()).await?;
         written += Box::pin(self.import_provider(settings)).await?;
-        let mut policies = settings.policies.clone();
-        // A shorter default would expire history that this cluster has already.
-        if let Some(days) = settings.history_days.filter(|days| *days > self.history_days()) {
-            policies.insert(Folder::ROOT.as_str().to_owned(), Keep::new(DAY * u32::from(days), None)?);
-        }
-        for (folder, keep) in policies {
+        for (folder, keep) in self.policies_to_import(settings)? {
             if self.records.get::<Policy>(&folder.parse()?).await?.is_none() {
                 Box::pin(self.history.policies.set(folder.parse()?, Some(keep))).await?;
                 written += 1;
@@ -193,6 +189,15 @@ impl Backups {
         written += self.put_missing(settings.buckets.clone()).await?;
         let quotas = settings.quotas.iter().map(|(folder, bytes)| (folder.clone(), QuotaLimit(*bytes)));
         Ok(written + self.put_missing(quotas).await?)
+    }
+
+    fn policies_to_import(&self, settings: &Settings) -> Result<BTreeMap<String, Keep>> {
+        let mut policies = settings.policies.clone();
+        // A shorter default would expire history that this cluster has already.
+        if let Some(days) = settings.history_days.filter(|days| *days > self.history_days()) {
+            policies.insert(Folder::ROOT.as_str().to_owned(), Keep::new(DAY * u32::from(days), None)?);
+        }
+        Ok(policies)
     }
 
     /// Writes what would harm a restore under way, and returns its number. A lifecycle rule deletes files. A key lets an

@@ -7,6 +7,7 @@ mod checksums;
 mod output;
 mod paths;
 mod prefetch;
+mod selections;
 mod stream;
 mod zip;
 
@@ -22,6 +23,7 @@ use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 
 use self::checksums::Checksums;
+use self::selections::LongSelections;
 use self::zip::Member;
 use crate::browsing::scope::Scope;
 use crate::storage::{Names, Reader, Storage};
@@ -56,6 +58,7 @@ pub enum ArchiveError {
 }
 
 pub struct Archives {
+    pub(crate) long_selections: LongSelections,
     tasks: Tasks,
     names: Arc<Names>,
     reader: Arc<Reader>,
@@ -106,7 +109,16 @@ impl Archives {
         let Storage { handles, names, reader, .. } = storage.clone();
         let memory = Budget::new(MEMORY_BYTES);
         let checksums = Arc::new(Checksums::new(MAX_ENTRIES));
-        Self { tasks: handles.tasks, names, reader, memory, checksums, comparing: Arc::default() }
+        let long_selections = LongSelections::new(&handles);
+        Self {
+            long_selections,
+            tasks: handles.tasks,
+            names,
+            reader,
+            memory,
+            checksums,
+            comparing: Arc::default(),
+        }
     }
 
     /// Plans an archive with paths relative to `folder`. Each part is a selected name with the scopes that the caller may

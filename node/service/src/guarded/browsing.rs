@@ -54,6 +54,16 @@ impl GuardedServices {
         Ok(archive)
     }
 
+    /// Keeps the encoded selection of a planned archive, and returns a short reference to it.
+    pub fn keep_selection(&self, selection: String) -> String {
+        self.services.archives.long_selections.keep(selection)
+    }
+
+    /// The encoded selection that `text` is or refers to, unless that is lost.
+    pub async fn resolve_selection(&self, text: String) -> Option<String> {
+        Box::pin(self.services.archives.long_selections.resolve(text)).await
+    }
+
     /// The bytes of a planned archive of `folder` or its `selection`. They fail once the caller may no longer read it all.
     pub fn guard_archive(&self, bytes: ByteStream, folder: &str, selection: Option<&[Name]>) -> ByteStream {
         let scopes = self.archive_parts(folder, selection).into_iter().flat_map(|(_, scopes)| scopes);

@@ -2,7 +2,10 @@
 
 use futures::FutureExt as _;
 use kepler_api as api;
+use kepler_base::clock::wall_clock;
+use kepler_records::sharing::person::Person;
 use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
+use kepler_types::name::Name;
 use tracing::warn;
 
 use super::GuardedServices;
@@ -78,7 +81,7 @@ impl GuardedServices {
 
     /// A page of the keys that are not revoked.
     pub async fn keys(&self, after: Option<KeyId>) -> Result<api::Keys, ReadError> {
-        self.services.keys.issuer.keys(after, self.manages().await?).await
+        self.services.keys.issuer.keys(after, self.oversees().await?).await
     }
 
     /// Whether a key that the caller manages is in force.
@@ -93,9 +96,9 @@ impl GuardedServices {
         self.check_not_revoked().await?;
         // An admin of everything may revoke a key that this node cannot read.
         if !self.caller.may_all(Right::Admin, "") {
-            let manages = self.manages().await?;
+            let oversees = self.oversees().await?;
             let stored = self.services.keys.key_records.stored_key(id).await?;
-            if !stored.is_some_and(|stored| manages(&stored)) {
+            if !stored.is_some_and(|stored| oversees(&stored)) {
                 return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
             }
         }
@@ -217,6 +220,26 @@ impl GuardedServices {
             key.made_by.key().is_some() && key.made_by == self.caller.id
                 || key.owner.as_ref().is_some_and(|owner| Some(&owner.id) == user.as_ref())
                 || self.may_grant(&key.grants)
+        })
+    }
+
+    /// The same, and also for the links that other users have made in the folders that the caller's user owns.
+    ///
+    /// An expired link is left out. It may name a file of an earlier folder that had the same name.
+    pub(super) async fn oversees(&self) -> Result<impl Fn(&Key) -> bool + Send, ReadError> {
+        let manages = self.manages().await?;
+        let user = self.device_owner().await?;
+        let people = match user {
+            Some(_) => self.services.keys.shared_folders.people().boxed().await?,
+            None => Vec::new(),
+        };
+        let homes: Vec<Name> = people.iter().filter_map(Person::home).cloned().collect();
+        let me = user.and_then(|user| people.into_iter().find(|person| person.user.id == user.id));
+        let now = wall_clock();
+        Ok(move |key: &Key| {
+            let is_users_link = key.id.kind() == KeyKind::Link && key.owner.is_some() && !key.has_ended(now);
+            let governs = |me: &Person| key.grants.iter().all(|grant| me.governs(&grant.on, homes.iter()));
+            manages(key) || is_users_link && me.as_ref().is_some_and(governs)
         })
     }
 

@@ -159,10 +159,8 @@ impl GuardedServices {
     fn may_manage(&self, folder: &Name, overview: &Overview) -> bool {
         let homes = || overview.people.iter().filter_map(Person::home);
         let has_home = homes().any(|home| home.as_str().starts_with(folder.as_str()));
-        // Owning a folder does not include the homes in it.
-        let innermost = homes().filter(|home| folder.as_str().starts_with(home.as_str())).max();
-        let counts = |owned: &Name| folder.as_str().starts_with(owned.as_str()) && Some(owned) >= innermost;
-        self.is_admin() || !has_home && overview.me.as_ref().is_some_and(|me| me.owned().any(counts))
+        let governs = overview.me.as_ref().is_some_and(|me| me.governs(folder.as_str(), homes()));
+        self.is_admin() || !has_home && governs
     }
 
     async fn check_readable_folder(&self, folder: &Name) -> Result<(), AdminError> {

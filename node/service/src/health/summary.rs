@@ -23,11 +23,10 @@ impl Cluster {
                 join_all(refreshes).await;
             }
             let room_advice = if shows_space { self.room_advice().await } else { None };
-            let mut last_backup = None;
-            let mut failed_backups = Vec::new();
+            let mut runs = backups::LastRuns::default();
             if health.backups > Some(0) {
                 match backups::last_runs(&self.records).await {
-                    Ok(runs) => (last_backup, failed_backups) = runs,
+                    Ok(found) => runs = found,
                     Err(error) => {
                         health.backups = None;
                         health
@@ -70,8 +69,9 @@ impl Cluster {
                 space: self.space(&roster_status, &view),
                 shows_space,
                 room_advice: room_advice.as_ref(),
-                last_backup,
-                failed_backups: &failed_backups,
+                last_backup: runs.newest,
+                backups_on_data_disk: &runs.on_data_disk,
+                failed_backups: &runs.failed,
                 failed_alert_tests: &failed_alert_tests,
                 after_reset: leftovers.as_ref(),
             };

@@ -1,5 +1,6 @@
 //! Lists and changes the disks of any member, and answers such requests of other members.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use kepler_api::wire::{Answer, Question};
 use kepler_api::{DiskRequest, NodeDisks, SettingsSource};
 use kepler_base::installation::{explain_denied_folder, settings_source};
 use kepler_replication::Handles;
-use kepler_store::DiskCommandError;
+use kepler_store::{DiskCommandError, Store};
 use kepler_types::node_id::NodeId;
 use tokio::sync::Semaphore;
 
@@ -102,6 +103,12 @@ impl MemberDisks {
         })
     }
 
+    /// Whether a folder of this node, which need not exist yet, is on a file system that holds its data. It blocks.
+    pub(crate) fn is_on_data_disk(store: &Store, folder: &Path) -> bool {
+        let existing = folder.ancestors().find_map(|part| part.metadata().ok());
+        existing.is_some_and(|found| store.space().is_on_device(found.dev()))
+    }
+
     fn check_can_answer(&self, node: NodeId) -> Result<(), AdminError> {
         let view = self.handles.view.borrow().clone();
         match view.member(&node).filter(|member| member.state.is_reachable()) {
@@ -141,17 +148,20 @@ impl MemberDisks {
             return Ok(self.unlisted_folder(&path));
         }
         let backup_dirs = self.backup_dirs.clone();
+        let store = self.handles.store.clone();
         let attempt = async {
             let turn = self.folder_turns.clone().acquire_owned().await?;
             let work = move || {
                 let _turn = turn;
-                kepler_offsite::try_folder(&path, &backup_dirs).map_err(explain_denied_folder)
+                let has_repository =
+                    kepler_offsite::try_folder(&path, &backup_dirs).map_err(explain_denied_folder)?;
+                let is_on_data_disk = Some(Self::is_on_data_disk(&store, &path));
+                anyhow::Ok(Answer::UsableFolder { has_repository, is_on_data_disk })
             };
             tokio::task::spawn_blocking(work).await?
         };
         let late = |_| anyhow!("the disk did not answer within {} s", CHECK_WITHIN.as_secs());
-        let has_repository = tokio::time::timeout(CHECK_WITHIN, attempt).await.map_err(late)??;
-        Ok(Answer::UsableFolder { has_repository })
+        tokio::time::timeout(CHECK_WITHIN, attempt).await.map_err(late)?
     }
 }
 

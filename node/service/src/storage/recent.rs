@@ -45,9 +45,13 @@ impl RecentActivity {
     /// The record of the last `millis`, with as many of the latest events as fit an answer.
     pub(crate) fn last(&self, millis: u64) -> wire::Recent {
         let since = UnixMillis(wall_clock().0.saturating_sub(millis));
-        let (samples, events) = {
+        let (samples, events, bursts) = {
             let recent = self.recent.lock();
-            (recent.samples(since), recent.events(since).into_iter().cloned().collect::<Vec<_>>())
+            (
+                recent.samples(since),
+                recent.events(since).into_iter().cloned().collect::<Vec<_>>(),
+                recent.bursts(since),
+            )
         };
         let mut room = MAX_EVENT_BYTES;
         let told = events.into_iter().rev().map_while(|Happened { at, number, event }| {
@@ -57,7 +61,7 @@ impl RecentActivity {
         });
         let mut events: Vec<Told> = told.collect();
         events.reverse();
-        wire::Recent { samples, events }
+        wire::Recent { samples, events, bursts }
     }
 }
 

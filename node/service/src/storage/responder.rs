@@ -168,6 +168,7 @@ impl Responder {
             Question::ListDisks
             | Question::ChangeDisk { .. }
             | Question::TryBackupFolder(_)
+            | Question::ArchiveSelection(_)
             | Question::Discard(_)
             | Question::EnterRound(..)
             | Question::RenderThumbnail { .. } => None,

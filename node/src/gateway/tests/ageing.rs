@@ -28,6 +28,7 @@ const PAGED: &[(&str, &str)] = &[
     ("/v1/files", "as_of=now&limit=10"),
     ("/v1/files", "as_of=empty&prefix=d/&delimiter=/"),
     ("/v1/keys", ""),
+    ("/v1/linked-names", ""),
     ("/v1/recent-files", "limit=10"),
     ("/v1/recent-files", "after=3"),
     ("/v1/search", "q=note&prefix=scratch/"),

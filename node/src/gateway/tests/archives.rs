@@ -250,17 +250,34 @@ async fn a_ticket_opens_its_selection_until_the_link_is_revoked() {
 }
 
 #[tokio::test]
+async fn a_selection_too_long_for_an_address_is_downloaded_by_reference() {
+    kepler_skip::needs_programs!("unzip");
+    let gateway = Gateway::owned(&["a/unselected"]).await;
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut random_name = || String::from_iter((0..200).map(|_| rng.lowercase()));
+    let mut names = Vec::from_iter((0..50).map(|_| random_name()));
+    names.sort();
+    for name in &names {
+        gateway.store(&format!("a/{name}"), "").await;
+    }
+    let made = link(&gateway, OWNER, json!({ "folder": "a/", "names": names })).await.json();
+    let url = made["url"].as_str().unwrap_or_else(|| panic!("{made}"));
+    assert!(url.len() < 300, "{url}");
+    assert_eq!(paths(&gateway.get(url).await), names);
+
+    let (_, hash) = url.rsplit_once('~').unwrap();
+    let lost = gateway.by(OWNER, &format!("GET /v1/archive/a/?selection=gone~{hash}"), "").await;
+    assert_eq!(lost.problem(), p(404, "not-found"));
+}
+
+#[tokio::test]
 async fn bad_and_oversized_selections_are_refused() {
     let gateway = Gateway::owned(&["a/1", "b"]).await;
-    let mut rng = fastrand::Rng::with_seed(1);
-    let mut random =
-        |count: usize| json!(Vec::from_iter((0..count).map(|_| format!("IMG_{}.jpg", rng.u32(..)))));
     for (names, problem) in [
         (json!([]), p(400, "bad-parameter")),
         (json!(["../b"]), p(400, "bad-name")),
         (json!([""]), p(400, "bad-name")),
-        (random(700), p(404, "not-found")),
-        (random(1_500), p(413, "too-large")),
+        (json!(["2"]), p(404, "not-found")),
         (json!(vec!["1"; 10_001]), p(413, "too-large")),
     ] {
         assert_eq!(link(&gateway, OWNER, json!({ "folder": "a/", "names": names })).await.problem(), problem);

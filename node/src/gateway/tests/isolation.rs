@@ -53,6 +53,7 @@ open GET /dav/ben/..%2Fanna%2Fa
 open GET s3:/ben/..%2Fanna%2Fa
 sees GET /v1/search?q=txt
 sees GET /v1/recent-files
+sees GET /v1/linked-names
 sees GET /v1/ended-links
 sees GET /v1/sizes?depth=3
 sees GET /v1/changes?cursor=$CURSOR
@@ -332,7 +333,9 @@ async fn move_in(gateway: &Gateway) -> String {
     for name in ["before", SECRET] {
         done(OWNER, "POST /v1/snapshots", json!({ "folder": "anna/", "name": name })).await;
     }
-    gateway.made_by(&device, "link", grants(&["read"], &format!("anna/{SECRET}/gone"))).await;
+    for name in [format!("anna/{SECRET}/gone"), format!("anna/{SECRET}.txt")] {
+        gateway.made_by(&device, "link", grants(&["read"], &name)).await;
+    }
     gateway.by(&device, &format!("DELETE /v1/files/anna/{SECRET}/gone"), "").await;
     done(OWNER, &format!("PUT /v1/quotas/anna/{SECRET}/"), json!({ "bytes": 99 })).await;
     done(&device, "POST /v1/keys", json!({ "name": SECRET, "grants": [] })).await;

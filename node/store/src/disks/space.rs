@@ -203,6 +203,11 @@ impl Space {
         self.file_system
     }
 
+    /// Whether the file system with this device number holds the data directory or chunks.
+    pub fn is_on_device(&self, device: u64) -> bool {
+        device == self.file_system.device || self.other_volumes().any(|other| other.device == device)
+    }
+
     /// A folder for temporary files that are small beside the database. Those named `*.tmp` are removed at each start.
     pub fn scratch_dir(&self) -> PathBuf {
         self.root.to_path_buf()

@@ -141,6 +141,22 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists the files and folders that have a working share link.
+    ///
+    /// Moving or deleting such a name ends its links, or takes it out of their selections.
+    #[derive(Default)]
+    pub struct ListLinkedNames {
+        /// Includes only the names that start with this.
+        pub prefix: Option<String>,
+        /// Continues after the previous page: its `next`.
+        #[error = "the parameter after is not the id of a key"]
+        pub after: Option<KeyId>,
+    }
+    Get "/v1/linked-names": Nothing => Json<api::LinkedNames>,
+    success: "One page of the linked names that the caller may write, or whose link it may revoke.",
+}
+
+endpoint! {
     /// Lists the share links that have ended with their file or folder.
     ///
     /// They never work again. Each is listed for 30 days, or until it is revoked.

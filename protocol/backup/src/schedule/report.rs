@@ -8,6 +8,10 @@ use super::{Backup, FAILED_PRUNES, State};
 use crate::age;
 use crate::check::LOST_SNAPSHOTS;
 
+/// The warning for a folder on a file system that holds its machine's data.
+pub const ON_DATA_DISK: &str = "the folder is on the same disk as the files, and would be lost with that disk. If it should \
+    be on another disk, check that this is mounted";
+
 /// Something that is wrong with a backup.
 #[derive(Debug)]
 pub struct Fault<'a> {
@@ -112,6 +116,9 @@ impl State {
             warnings.push(format!(
                 "damaged packs replaced so far: {count}. If that grows, replace the target's disk"
             ));
+        }
+        if self.is_on_data_disk {
+            warnings.push(ON_DATA_DISK.to_owned());
         }
         warnings
     }

@@ -176,3 +176,12 @@ fn a_paused_backup_runs_nothing_until_it_is_resumed() {
     change.resume = true;
     assert!(paused.reconfigure(&backup, &change).due(&backup, at(0), |_| true).is_some());
 }
+
+#[test]
+fn a_repository_is_on_the_disk_of_the_data_until_it_is_opened_elsewhere() {
+    let warnings = |state: &State| state.clone().info(String::new(), backup(false), None, at(0)).warnings;
+    let state = attempt(State::default(), Open, 0, Outcome { is_on_data_disk: true, ..opened() });
+    let state = attempt(state, Run, 1, Outcome { error: Some("not found".to_owned()), ..Outcome::default() });
+    assert_eq!(warnings(&state), [ON_DATA_DISK]);
+    assert!(warnings(&attempt(state, Run, 2, opened())).is_empty());
+}

@@ -46,7 +46,15 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
     match (health.backups, facts.last_backup) {
         (None, _) => {}
         (Some(0), _) => answer.text += " There is no backup.",
-        (Some(_), None) => answer.text += " No backup has finished yet.",
+        (Some(_), None) => match facts.backups_on_data_disk.iter().flatten().max() {
+            Some(time) => {
+                let ago = facts.ago(*time);
+                answer.text += &format!(
+                    " Last backup: {ago}, but on the same disk as the files. It would be lost with that disk."
+                );
+            }
+            None => answer.text += " No backup has finished yet.",
+        },
         (Some(_), Some(time)) => answer.text += &format!(" Last backup: {}.", facts.ago(time)),
     }
     if let Some(name) = facts.failed_backups.first() {

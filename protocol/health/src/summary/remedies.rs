@@ -36,8 +36,13 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
     if machines.away.is_empty() {
         remedies.extend(facts.roster.and_then(for_shape));
     }
-    if health.backups == Some(0) {
-        remedies.push(Remedy::new("add-backup", "Add a backup.").command("kepler backup add --help"));
+    if health.backups == Some(facts.backups_on_data_disk.len()) {
+        let text = if health.backups == Some(0) {
+            "Add a backup."
+        } else {
+            "Add a backup on another disk, or in a bucket."
+        };
+        remedies.push(Remedy::new("add-backup", text).command("kepler backup add --help"));
     }
     if health.alerts == Some(0) {
         let text = "Add an alert, to hear of problems by e-mail or on your phone.";

@@ -139,6 +139,12 @@ impl Person {
         self.owned().any(|folder| name.starts_with(folder.as_str()))
     }
 
+    /// Whether they decide who gets a name. Owning a folder does not include the `homes` of others in it.
+    pub fn governs<'a>(&self, name: &str, homes: impl Iterator<Item = &'a Name>) -> bool {
+        let innermost = homes.filter(|home| name.starts_with(home.as_str())).max();
+        self.owned().any(|owned| name.starts_with(owned.as_str()) && Some(owned) >= innermost)
+    }
+
     /// Whether they may move or delete a folder itself.
     pub fn may_remove(&self, folder: &SharedFolder) -> bool {
         let name = folder.name().as_str();

@@ -365,6 +365,7 @@ impl Run<Node> {
             shows_space: false,
             room_advice: None,
             last_backup: None,
+            backups_on_data_disk: &[],
             failed_backups: &[],
             failed_alert_tests: &[],
             after_reset: None,

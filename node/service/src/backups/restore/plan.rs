@@ -120,6 +120,8 @@ pub async fn announce(
         copies: next.copies(),
         sets_redundancy: next.redundancy() != roster.redundancy(),
         with_settings: selection.is_whole(),
+        new_users: Box::pin(backups.count_missing_users(settings)).await.map_err(failed)?,
+        has_new_settings: Box::pin(backups.lacks_settings(settings)).await.map_err(failed)?,
     };
     report.plan(plan.clone()).await;
     // Equal chunks are stored once, so this is no reason to refuse.

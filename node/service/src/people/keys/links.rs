@@ -10,6 +10,7 @@
 //! A stored link of an earlier release may be unbound. It works by name until its first use or a chore binds it.
 
 mod ended_links;
+mod linked_names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -73,6 +73,7 @@ impl Home {
             shows_space: true,
             room_advice: None,
             last_backup: None,
+            backups_on_data_disk: &[],
             failed_backups: &[],
             failed_alert_tests: &[],
             after_reset: None,

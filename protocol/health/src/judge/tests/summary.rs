@@ -50,6 +50,7 @@ fn report_with(
         shows_space: true,
         room_advice: None,
         last_backup: Some(FIVE_MINUTES_AGO),
+        backups_on_data_disk: &[],
         failed_backups: &failed_backups,
         failed_alert_tests: &[],
         after_reset: None,
@@ -208,6 +209,26 @@ fn good_answers_hide_no_other_problem() {
 fn copies_with_read_errors_do_not_count() {
     let health = health(2, &[], |n, node| node.unreadable = (n == 0).then_some(1));
     assert_eq!(report(&roster(2, 3), health, 1 << 30).summary.files.state, FilesState::OneCopy);
+}
+
+#[test]
+fn a_backup_on_the_disk_of_the_data_is_no_protection_against_its_loss() {
+    let summarize_with = |backups, last_backup| {
+        let health = Health { backups: Some(backups), ..health(3, &[], |_, _| ()) };
+        report_with(&roster(3, 3), health, 1 << 30, |facts| {
+            facts.last_backup = last_backup;
+            facts.backups_on_data_disk = &[Some(NOW)];
+            facts.failed_backups = &[];
+        })
+    };
+    let alone = summarize_with(1, None);
+    assert!(
+        alone.summary.files.text.ends_with("on the same disk as the files. It would be lost with that disk.")
+    );
+    assert_eq!(actions(&alone), ["add-backup"]);
+    let with_another = summarize_with(2, Some(FIVE_MINUTES_AGO));
+    assert!(with_another.summary.files.text.ends_with("Last backup: 5 minutes ago."));
+    assert!(actions(&with_another).is_empty());
 }
 
 #[test]
