@@ -12,6 +12,7 @@
 	import InterruptedWork from '$lib/components/InterruptedWork.svelte';
 	import Logo from '$lib/components/Logo.svelte';
 	import ManageNav from '$lib/components/ManageNav.svelte';
+	import QuestionDialog from '$lib/components/QuestionDialog.svelte';
 	import SaveDialog from '$lib/components/SaveDialog.svelte';
 	import ProviderReturn from '$lib/components/signin/ProviderReturn.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
@@ -21,7 +22,7 @@
 	import UploadDock from '$lib/components/UploadDock.svelte';
 	import { isIos } from '$lib/format/device';
 	import { isGuide } from '$lib/format/guide';
-	import { SUMMARY_STYLES } from '$lib/format/health';
+	import { overallStyle } from '$lib/format/health';
 	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
 	import { afterFirstLoad } from '$lib/state/after-first-load';
@@ -33,6 +34,7 @@
 	import { inbox } from '$lib/state/inbox';
 	import { live } from '$lib/state/live.svelte';
 	import { isReturnFromProvider } from '$lib/state/provider-visit';
+	import { questions } from '$lib/state/questions.svelte';
 	import { saving } from '$lib/state/saving.svelte';
 	import { mayOpen, OWNER_PAGES, tabsFor } from '$lib/state/screens';
 	import { cancelScrollRestore, restoreScroll } from '$lib/state/scroll';
@@ -48,8 +50,9 @@
 	const barred = $derived(live.link === 'barred');
 	const start = $derived(folderHref(session.startFolder));
 	const isAllowed = $derived(mayOpen(session, page.url));
+	const overall = $derived(overallStyle(live));
 	/** A phone has no room for the badge with the cluster's state. */
-	const trouble = $derived(live.summary?.tone === 'warn' || live.summary?.tone === 'bad' ? SUMMARY_STYLES[live.summary.tone] : null);
+	const trouble = $derived(overall?.tone === 'warn' || overall?.tone === 'bad' ? overall : null);
 	const signInCode = $derived(readSignInCode(page.url.hash));
 	const welcome = $derived(readWelcome(page.url.hash));
 	const isFromProvider = $derived(isReturnFromProvider(page.url));
@@ -127,6 +130,7 @@
 		drafts.closeAll();
 		uploads.cancelAll();
 		uploads.clear();
+		questions.cancelAll();
 		toasts.clear();
 		saving.pending = null;
 	}
@@ -187,10 +191,8 @@
 					<span class="hint via cut">Signed in as {session.user?.name}</span>
 				{:else if barred}
 					{#if session.signedIn}<a class="badge tone-plain" href="/settings"><Icon name="key" size={14} />with a key</a>{/if}
-				{:else if live.link === 'lost'}
-					<span class="badge tone-bad"><Icon name="cross" size={14} />not connected</span>
-				{:else if live.summary}
-					{@const { word, tone, icon } = SUMMARY_STYLES[live.summary.tone]}
+				{:else if overall}
+					{@const { word, tone, icon } = overall}
 					<a class="badge tone-{tone}" href="/"><Icon name={icon} size={14} />{word}</a>
 				{:else}
 					<span class="badge tone-plain"><Icon name="wait" size={14} />connecting</span>
@@ -209,6 +211,7 @@
 	</div>
 {/if}
 {#if !friend && !session.needed}<UploadDock />{/if}
+{#each questions.open ? [questions.open] : [] as question (question)}<QuestionDialog {question} />{/each}
 {#if saving.pending}{#key saving.pending}<SaveDialog {...saving.pending} onclose={() => (saving.pending = null)} />{/key}{/if}
 <Toasts />
 

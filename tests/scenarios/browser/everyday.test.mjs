@@ -162,6 +162,13 @@ test('a grid of ten thousand photos asks only for the thumbnails in sight, and t
 		await page.keyboard.press(key);
 		await row(page, nameOf(index)).locator('a:focus').waitFor();
 	}
+	// The list returns to the photo that the viewer showed last.
+	await page.keyboard.press('Enter');
+	await page.getByTestId('viewer').waitFor();
+	await page.keyboard.press('Home');
+	await page.getByText('1 of 10,000').waitFor();
+	await page.keyboard.press('Escape');
+	await row(page, nameOf(0)).locator('a:focus').waitFor();
 	await page.keyboard.press('Space');
 	await page.getByText('1 selected').waitFor();
 	await close(page);

@@ -133,7 +133,7 @@ test('a member shares 20 photos with a relative and with another member', async 
 	await press(anna, '20 files');
 	assert.equal(await anna.getByLabel('Address of the link').inputValue(), link);
 	await press(anna, 'Extend…');
-	await anna.getByLabel('Never').check();
+	await anna.getByLabel('No end').check();
 	await inspectIfFull(anna, 'member-link');
 	await press(anna, 'Save');
 	await see(anna.getByRole('dialog'), /^never$/);

@@ -65,6 +65,9 @@ test('a backup to a disk is added, changed, stopped, removed, restored by its sh
 	assert.equal(await page.getByTestId('backup-password').or(page.getByRole('dialog').getByRole('alert')).count(), 0);
 	await chooseFolder(page, usb);
 	await press(page, 'Check and continue');
+	await page.getByText('This folder is on the same disk as your files').waitFor();
+	assert.equal(await page.getByTestId('backup-password').count(), 0);
+	await press(page, 'Use this folder anyway');
 	const password = await printedPassword(page);
 	await confirm(page, 'Start the backup');
 	await page.getByText(/, 1 file, /).waitFor();
@@ -120,6 +123,7 @@ test('a backup to a disk is added, changed, stopped, removed, restored by its sh
 	await press(page, 'Add a backup');
 	await chooseFolder(page, usb);
 	await press(page, 'Check and continue');
+	await press(page, 'Use this folder anyway');
 	await fill(page, { 'Password of the backup': 'mistyped' });
 	await press(page, 'Start the backup');
 	await page.getByText(/The backup was not added: .*password/).waitFor();

@@ -94,6 +94,11 @@ test('a second factor is turned on, asked for at each sign-in, turned off, and r
 	await turnOn(page);
 	await press(page, 'I have saved them');
 
+	await signOutAndEnterPassword(page);
+	await page.getByLabel(APP_CODE).waitFor();
+	await press(page, 'Sign in');
+	await page.getByText('Enter your second factor too.').waitFor();
+
 	const admin = await open(browser, `${node.url}/people`, { token: API_TOKEN });
 	const badge = admin.getByText('second factor', { exact: true });
 	await badge.waitFor();
@@ -103,7 +108,8 @@ test('a second factor is turned on, asked for at each sign-in, turned off, and r
 	await inspectIfFull(admin, 'factor-remove');
 	await press(admin, 'Remove second factor');
 	await badge.waitFor({ state: 'detached' });
-	await signOutAndEnterPassword(page);
+	// The form that asked for the code is still open.
+	await press(page, 'Sign in');
 	await homeFolder.waitFor();
 	await close(admin);
 

@@ -47,7 +47,7 @@ export class PageSender {
 	/**
 	 * Stores a file as `upload` does. Null means that it was not stored, and needs a request of its own.
 	 *
-	 * A page that has begun to leave is not aborted, so a cancelled file can still get a receipt.
+	 * A page that was sent is not aborted, so a cancelled file can still get a receipt.
 	 */
 	send(options: UploadOptions, content: ArrayBuffer): Promise<Receipt | null> {
 		return new Promise((resolve, reject) => {
@@ -120,17 +120,14 @@ function countFitting(files: QueuedFile[]): number {
 async function post(files: QueuedFile[], durability: Durability): Promise<FileOutcome[]> {
 	const index = `[${files.map(({ entry }) => entry).join(',')}]\n`;
 	const body = new Blob([index, ...files.map(({ content }) => content)]);
-	let hasBegun = false;
 	const onProgress = (sent: number): void => {
-		hasBegun = true;
 		for (const file of files) {
 			if (!isCancelled(file)) file.options.onProgress(Math.floor((file.content.byteLength * sent) / body.size));
 		}
 	};
 	const abort = new AbortController();
 	const onCancel = (): void => {
-		// The node stores what has reached it, and only its response says which files those are.
-		if (!hasBegun && files.every(isCancelled)) abort.abort();
+		if (files.every(isCancelled)) abort.abort();
 	};
 	for (const { options } of files) options.signal.addEventListener('abort', onCancel);
 	try {

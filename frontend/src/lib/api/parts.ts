@@ -136,12 +136,12 @@ async function sendAndComplete(staged: StagedUpload, options: UploadOptions): Pr
 	signal.throwIfAborted();
 	const condition: Record<string, string> = over ? { 'If-Match': `"${over}"` } : over === null ? { 'If-None-Match': '*' } : {};
 	onProgress(body.size);
+	// The request is not aborted, because the node would store the file all the same.
 	return persist(signal, () =>
 		json<Receipt>(`/v1/uploads/${staged.id}/complete?durability=${durability}`, {
 			method: 'POST',
 			headers: { ...authHeaders(), ...condition },
-			body: JSON.stringify({ parts: done.length }),
-			signal
+			body: JSON.stringify({ parts: done.length })
 		})
 	);
 }

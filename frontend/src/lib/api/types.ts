@@ -61,6 +61,7 @@ export type KeyInfo = Schemas['KeyInfo'];
 export type KeyKind = Schemas['KeyKind'];
 export type Keys = Schemas['Keys'];
 export type Link = Schemas['Link'];
+export type LinkedNames = Schemas['LinkedNames'];
 export type LinkTarget = Schemas['LinkTarget'];
 export type Listing = Schemas['Listing'];
 export type Located = Schemas['Located'];

@@ -8,6 +8,9 @@ import type { Receipt, Durability } from './types';
 /** An upload that has stood still for this long during an outage gives up its connection. */
 const STALLED_MS = 20_000;
 
+/** The system's buffers take a body of this size at once, so an abort does not keep it from the node. */
+const BUFFERED_BYTES = 1 << 20;
+
 export interface UploadOptions {
 	name: string;
 	body: Blob;
@@ -34,7 +37,11 @@ export function upload(options: UploadOptions): Promise<Receipt> {
 	return sendBody<Receipt>('PUT', path, headers, options.body, options.onProgress, options.signal);
 }
 
-/** Sends a body and reads the answer. @throws as {@link upload}. */
+/**
+ * Sends a body and reads the answer. @throws as {@link upload}.
+ *
+ * `signal` has no effect once the node may have the whole body. The node then stores it, and only its response says so.
+ */
 export async function sendBody<T>(
 	method: 'PUT' | 'POST',
 	path: string,
@@ -47,12 +54,15 @@ export async function sendBody<T>(
 	if (identity.isInDoubt && !(await identity.confirm(signal)) && !signal.aborted) throw new Unreachable();
 	return new Promise((resolve, reject) => {
 		const xhr = new XMLHttpRequest();
-		const abort = () => xhr.abort();
+		let mayHaveArrived = body.size <= BUFFERED_BYTES;
+		const abort = () => {
+			if (!mayHaveArrived) xhr.abort();
+		};
 		let progressAt = Date.now();
 		const watchdog = setInterval(() => {
 			if (!outage.isOn || Date.now() - progressAt < STALLED_MS) return;
 			reject(new Unreachable('the connection broke while sending'));
-			abort();
+			xhr.abort();
 		}, 1_000);
 		const settle = (act: () => void) => {
 			clearInterval(watchdog);
@@ -64,6 +74,7 @@ export async function sendBody<T>(
 		xhr.upload.onprogress = (event) => {
 			progressAt = Date.now();
 			outage.heard();
+			mayHaveArrived ||= event.loaded >= body.size;
 			onProgress(event.loaded);
 		};
 		xhr.onerror = () => {

@@ -1,4 +1,7 @@
-<!-- The field for a second factor's code. Phones show digits only, until the user chooses a recovery code. -->
+<!--
+	The field for a second factor's code. Phones show digits only, until the user chooses a recovery code.
+	Only the node decides whether a code is required, because an admin may remove the factor while the form is open.
+-->
 <script lang="ts">
 	import TextField from './TextField.svelte';
 
@@ -16,8 +19,8 @@
 </script>
 
 {#if isRecovery}
-	<TextField label="Recovery code" hint="If you have none, ask the administrator to remove your second factor." required {@attach focus} bind:value />
+	<TextField label="Recovery code" hint="If you have none, ask the administrator to remove your second factor." {@attach focus} bind:value />
 {:else}
-	<TextField label="Code from your authenticator app" inputmode="numeric" autocomplete="one-time-code" required {@attach focus} bind:value />
+	<TextField label="Code from your authenticator app" inputmode="numeric" autocomplete="one-time-code" {@attach focus} bind:value />
 {/if}
 <p><button type="button" class="button small" onclick={switchKind}>{isRecovery ? 'Use the app' : 'Use a recovery code'}</button></p>

@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { composeFile, nameProblem } from '$lib/format/compose';
 	import { IMAGE } from '$lib/release';
+	import GuideLink from './GuideLink.svelte';
 	import Secret from './Secret.svelte';
 	import TextField from './TextField.svelte';
 
@@ -18,7 +19,7 @@
 		<TextField label="Name of the new machine" placeholder="attic" bind:value={typed} />
 		{#if !problem}
 			<Secret label="compose.yaml" text={composeFile(IMAGE ?? 'keplerfs', name, invitation)} />
-			{#if !IMAGE}<p>First build the image on that machine: run <code>docker build -t keplerfs .</code> in the source of KeplerFS.</p>{/if}
+			{#if !IMAGE}<p>First <GuideLink page="DEPLOYMENT" section="run-in-containers" text="build the image" /> on that machine.</p>{/if}
 			<p>Save the file in a new folder, and run <code>docker compose up --detach</code> there.</p>
 		{:else if name}
 			<p class="error" role="alert">{problem}</p>

@@ -2,15 +2,15 @@
 <script lang="ts">
 	import { ENDS } from '$lib/format/links';
 
-	let { value = $bindable() }: { value: number } = $props();
+	let { value = $bindable(), extendsEnd = false }: { value: number; extendsEnd?: boolean } = $props();
 	const id = $props.id();
 </script>
 
 <fieldset>
-	<legend class="label">Expires in</legend>
+	<legend class="label">{extendsEnd ? 'Extend by' : 'Expires in'}</legend>
 	<div class="row">
 		{#each ENDS as [seconds, label] (seconds)}
-			<label><input type="radio" name={id} value={seconds} bind:group={value} /><span>{label}</span></label>
+			<label><input type="radio" name={id} value={seconds} bind:group={value} /><span>{seconds === 0 && extendsEnd ? 'No end' : label}</span></label>
 		{/each}
 	</div>
 </fieldset>

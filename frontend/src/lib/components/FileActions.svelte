@@ -1,18 +1,16 @@
 <!-- What can be done with existing files and folders: the items of their menus, and the dialogs that these open. -->
 <script lang="ts">
 	import { api, type FileEntry } from '$lib/api';
-	import { base, fileHref, folderHref, isFolder, visible } from '$lib/format/names';
+	import { base, fileHref, folderHref, isFolder, outermost, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { download, downloadArchive } from '$lib/state/download';
 	import { into, place, type How, type Step } from '$lib/state/placing';
 	import { remove as removeAll } from '$lib/state/removal';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
-	import { sharing as shared } from '$lib/state/sharing.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import ClearDialog from './ClearDialog.svelte';
 	import Conflicts from './Conflicts.svelte';
-	import DeleteLinkedDialog from './DeleteLinkedDialog.svelte';
 	import Dialog from './Dialog.svelte';
 	import { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
@@ -20,7 +18,6 @@
 	import NameDialog, { type FailedAttempt } from './NameDialog.svelte';
 	import AccessDialog from './people/AccessDialog.svelte';
 	import QuotaDialog from './QuotaDialog.svelte';
-	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
 
 	interface Props {
@@ -35,13 +32,9 @@
 	let naming = $state.raw<{ name: string; how: How; attempt?: FailedAttempt } | null>(null);
 	/** What is to be moved or copied to another folder. */
 	let moving = $state.raw<{ how: How; names: string[] } | null>(null);
-	/** The steps whose target exists already. */
-	let taken = $state.raw<{ how: How; steps: Step[] } | null>(null);
 	let resolving = $state<string | null>(null);
 	/** Folders, and the files picked with them, which are to be deleted once that is confirmed. */
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
-	/** Files whose deletion would end a link, and waits to be confirmed. */
-	let linked = $state.raw<FileEntry[] | null>(null);
 	/** What is to get a link. */
 	let sharing = $state.raw<string[] | null>(null);
 	/** The folder whose members are shown. */
@@ -58,24 +51,15 @@
 		resolving = name;
 	}
 
-	/** Deletes files at once. It asks before folders, which may hold much, and before it ends a link. */
+	/** It asks before it deletes folders, which may hold much. */
 	function remove(files: FileEntry[], folders: string[] = []) {
 		if (folders.length > 0) clearing = { files, folders };
-		else if (files.some(({ name }) => shared.hasLink(name))) linked = files;
-		else removeFiles(files);
+		else void removeAll(files, null, onchange, onstart);
 	}
 
-	function removeFiles(files: FileEntry[]): void {
-		onstart?.();
-		void removeAll(files, null, onchange);
-	}
-
-	async function put(how: How, steps: Step[], over = false) {
-		[naming, moving, taken] = [null, null, null];
-		onstart?.();
-		const { taken: left, failed } = await place(how, steps, onchange, over);
-		if (left.length > 0) taken = { how, steps: left };
-		return failed;
+	async function put(how: How, steps: Step[]) {
+		[naming, moving] = [null, null];
+		return (await place(how, steps, onchange, onstart)).failed;
 	}
 
 	/** The dialog closes while the work runs, and comes back with the typed name if it fails. */
@@ -131,8 +115,11 @@
 		{ label: 'Delete…', icon: 'trash', shortcut: 'Delete', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
 	];
 
-	export function selectionItems({ names, rows }: Selection): Record<'share' | 'copy' | 'move' | 'remove', MenuItem> {
-		const files = rows.flatMap((row) => (row.kind === 'file' ? [row.file] : []));
+	export function selectionItems(selection: Selection): Record<'share' | 'copy' | 'move' | 'remove', MenuItem> {
+		// A search finds a folder and the files in it.
+		const names = outermost(selection.names);
+		const chosen = new Set(names);
+		const files = selection.rows.flatMap((row) => (row.kind === 'file' && chosen.has(row.name) ? [row.file] : []));
 		const isWritable = names.every((name) => session.may('write', name));
 		return {
 			share: shareItem(names, 'Share selection…'),
@@ -149,7 +136,6 @@
 		title={how === 'move' ? 'Rename' : 'Copy'}
 		name={name.replace(/\/$/, '')}
 		verb={how === 'move' ? 'Rename' : 'Copy'}
-		isFolder={isFolder(name)}
 		{attempt}
 		onname={(to) => putAs(how, name, to)}
 		onclose={() => (naming = null)}
@@ -159,11 +145,6 @@
 {#if moving}
 	{@const { how, names } = moving}
 	<MoveDialog {how} {names} onchoose={(to) => void put(how, into(names, to))} onclose={() => (moving = null)} />
-{/if}
-
-{#if taken}
-	{@const { how, steps } = taken}
-	<ReplaceDialog names={steps.map((step) => step.to)} onreplace={() => void put(how, steps, true)} onclose={() => (taken = null)} />
 {/if}
 
 {#if resolving !== null}
@@ -180,20 +161,7 @@
 
 {#if clearing}
 	{@const { files, folders } = clearing}
-	<ClearDialog
-		{files}
-		{folders}
-		onclear={(below) => {
-			onstart?.();
-			void removeAll(files, below, onchange);
-		}}
-		onclose={() => (clearing = null)}
-	/>
-{/if}
-
-{#if linked}
-	{@const files = linked}
-	<DeleteLinkedDialog names={files.map(({ name }) => name)} ondelete={() => removeFiles(files)} onclose={() => (linked = null)} />
+	<ClearDialog {files} {folders} onclear={(below) => void removeAll(files, below, onchange, onstart)} onclose={() => (clearing = null)} />
 {/if}
 
 {#if sharing !== null}<ShareDialog names={sharing} onclose={() => (sharing = null)} />{/if}

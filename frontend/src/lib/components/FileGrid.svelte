@@ -55,8 +55,12 @@
 		void focusTile(Math.max(0, Math.ceil(-frame.getBoundingClientRect().top / side)) * columns);
 	}
 
-	async function focusTile(index: number): Promise<void> {
+	export function reveal(index: number): void {
 		list?.reveal(Math.floor(index / columns));
+	}
+
+	async function focusTile(index: number): Promise<void> {
+		reveal(index);
 		await tick();
 		const link = frame?.querySelector<HTMLElement>(`[aria-posinset="${index + 1}"] > a`);
 		link?.focus({ preventScroll: true });

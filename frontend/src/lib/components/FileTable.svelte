@@ -43,11 +43,15 @@
 	let table: HTMLElement | undefined = $state();
 	let list: VirtualList<Row> | undefined = $state();
 
+	export function reveal(index: number): void {
+		list?.reveal(index);
+	}
+
 	async function moveFocus(event: KeyboardEvent, index: number): Promise<void> {
 		const to = { ArrowUp: index - 1, ArrowDown: index + 1, Home: 0, End: folder.rows.length - 1 }[event.key];
 		if (to === undefined || !folder.rows[to] || event.ctrlKey || event.metaKey || event.altKey) return;
 		event.preventDefault();
-		list?.reveal(to);
+		reveal(to);
 		await tick();
 		linkOf(table?.querySelector(`[aria-rowindex="${to + 2}"]`))?.focus();
 	}

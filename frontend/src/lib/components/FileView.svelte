@@ -13,14 +13,12 @@
 	import { explain } from '$lib/state/explain';
 	import { live } from '$lib/state/live.svelte';
 	import { place, type How } from '$lib/state/placing';
+	import { remove as removeFiles } from '$lib/state/removal';
 	import { settings } from '$lib/state/settings.svelte';
 	import { session } from '$lib/state/session.svelte';
-	import { sharing as shared } from '$lib/state/sharing.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
-	import { undo } from '$lib/state/undo';
 	import Conflicts from './Conflicts.svelte';
 	import Crumbs from './Crumbs.svelte';
-	import DeleteLinkedDialog from './DeleteLinkedDialog.svelte';
 	import FileDetails from './FileDetails.svelte';
 	import Versions from './history/Versions.svelte';
 	import FileIcon from './FileIcon.svelte';
@@ -28,7 +26,6 @@
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import NameDialog, { type FailedAttempt } from './NameDialog.svelte';
 	import Preview from './Preview.svelte';
-	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
 	import TextEditor from './TextEditor.svelte';
 
@@ -40,9 +37,6 @@
 	let changes = $state(0);
 	let naming = $state.raw<{ how: How; attempt?: FailedAttempt } | null>(null);
 	let sharing = $state(false);
-	let asksToDelete = $state(false);
-	/** What could not be done, for there is a file of that name. */
-	let taken = $state.raw<{ how: How; to: string } | null>(null);
 	const head = $derived(stat?.versions.find((v) => v.head) ?? stat?.versions[0] ?? null);
 	const kind = $derived(kindOf(name, head?.content_type));
 	const showable = $derived(head !== null && hasPreview(name, head.size, head.content_type));
@@ -64,8 +58,6 @@
 	const reload = () => void load().then(() => (changes += 1));
 	const edit = () => void drafts.open(name).catch((e: unknown) => toasts.fail('Cannot edit', e));
 
-	$effect(() => shared.follow(folder(name)));
-
 	onMount(() => {
 		void load();
 		const stop = live.whenEvent((event) => {
@@ -82,30 +74,26 @@
 		};
 	});
 
+	/** The page is left after a change, and so has nothing to reload. */
+	const noReload = () => Promise.resolve();
+
 	async function remove() {
-		if (!head) return;
-		try {
-			const item = { ...head, name, etag: `"${head.version}"` };
-			await api.remove(name, { etag: item.etag });
-			await goto(folderHref(folder(name)));
-			toasts.show(`Deleted ${visible(base(name))}`, 'plain', { label: 'Undo', run: () => void undo([item]) }, visible(base(name)));
-		} catch (e) {
-			toasts.fail('Delete', e);
-		}
+		if (!stat || !head) return;
+		const file = { ...head, name, etag: `"${head.version}"`, conflicts: stat.versions.length - 1 };
+		if (await removeFiles([file], null, noReload)) await goto(folderHref(folder(name)));
 	}
 
-	async function put(how: How, to: string, over = false) {
-		[naming, taken] = [null, null];
-		const { done, taken: left, failed } = await place(how, [{ from: name, to }], () => Promise.resolve(), over);
-		if (left.length > 0) taken = { how, to };
+	async function put(how: How, to: string) {
+		naming = null;
+		const { done, failed } = await place(how, [{ from: name, to }], noReload);
 		if (failed[0]) naming ??= { how, attempt: { name: to, error: failed[0].error } };
-		if (done.length > 0) await goto(fileHref(to));
+		if (done[0]) await goto(fileHref(done[0].to));
 	}
 
 	const more = (): MenuItem[] => [
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', name), run: () => (naming = { how: 'move' }) },
 		{ label: 'Copy…', icon: 'files', run: () => (naming = { how: 'copy' }) },
-		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', name), run: () => (shared.hasLink(name) ? (asksToDelete = true) : void remove()) }
+		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', name), run: () => void remove() }
 	];
 </script>
 
@@ -170,17 +158,10 @@
 
 {#if sharing}<ShareDialog names={[name]} onclose={() => (sharing = false)} />{/if}
 
-{#if asksToDelete}<DeleteLinkedDialog names={[name]} ondelete={() => void remove()} onclose={() => (asksToDelete = false)} />{/if}
-
 {#if naming}
 	{@const { how, attempt } = naming}
 	{@const verb = how === 'move' ? 'Rename' : 'Copy'}
 	<NameDialog title={verb} {name} {verb} {attempt} onname={(to) => put(how, to)} onclose={() => (naming = null)} />
-{/if}
-
-{#if taken}
-	{@const { how, to } = taken}
-	<ReplaceDialog names={[to]} onreplace={() => void put(how, to, true)} onclose={() => (taken = null)} />
 {/if}
 
 <style>

@@ -35,6 +35,13 @@
 	const folder = $derived(selection.folder);
 	const files = $derived(folder.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
 
+	let list: FileGrid | FileTable | undefined = $state();
+
+	function reveal(name: string): void {
+		const index = folder.rows.findIndex((row) => row.name === name);
+		if (index >= 0) list?.reveal(index);
+	}
+
 	/** Keeps the search in the history entry, so that Back returns to its results. */
 	function rememberSearch(): void {
 		const search = { prefix: folder.prefix, text: folder.filter, inSubfolders: folder.searchesSubfolders, pages: folder.search.pages };
@@ -71,8 +78,8 @@
 	<p class="notice tone-warn" role="alert"><Icon name="warn" />Only this folder was searched: {folder.search.error}</p>
 {/if}
 {#if folder.rows.length > 0}
-	{#if folder.layout === 'grid'}<FileGrid {selection} {href} {onopen} {onmove} {control} />
-	{:else}<FileTable {selection} {href} {onopen} {onmove} {onresolve} {control} />{/if}
+	{#if folder.layout === 'grid'}<FileGrid bind:this={list} {selection} {href} {onopen} {onmove} {control} />
+	{:else}<FileTable bind:this={list} {selection} {href} {onopen} {onmove} {onresolve} {control} />{/if}
 {:else if folder.error}
 	<div class="empty">
 		<Icon name="warn" size={30} /><strong>This folder cannot be read now</strong>
@@ -94,7 +101,7 @@
 {/if}
 
 <SelectionControls {selection} {rowItems} {selectionItems} />
-<ListViewer {files} loading={folder.loading || folder.search.running} actions={viewerActions} />
+<ListViewer {files} loading={folder.loading || folder.search.running} actions={viewerActions} {reveal} />
 
 <style>
 	.notice {

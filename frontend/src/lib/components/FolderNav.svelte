@@ -5,6 +5,7 @@
 	import type { UserInfo } from '$lib/api';
 	import { rightsByName } from '$lib/format/grants';
 	import { folderHref, isFolder, NAMES, shortName, visible } from '$lib/format/names';
+	import { folderLabels } from '$lib/format/sharing';
 	import { dropInto } from '$lib/state/drag';
 	import { session } from '$lib/state/session.svelte';
 	import { sharing } from '$lib/state/sharing.svelte';
@@ -12,13 +13,15 @@
 
 	const { user }: { user: UserInfo } = $props();
 
-	// An admin has no grants on single folders, and gets the shared folders outside people's homes.
 	$effect(() => {
-		if (session.operates) untrack(() => sharing.loadFolders());
+		if (session.operates || hasNamesakes) untrack(() => sharing.loadFolders());
 	});
+	/** An admin has no grants on single folders, and gets the shared folders outside people's homes. */
 	const common = $derived(sharing.folders.filter(({ members }) => members.every(({ role }) => role !== 'home')).map(({ folder }) => folder));
 	const granted = $derived(rightsByName(user.grants).map(([on]) => on).filter((on) => on !== '/' && isFolder(on) && !on.startsWith(user.home)));
 	const shared = $derived([...new Set([...granted, ...(session.operates ? common : [])])].sort(NAMES.compare));
+	const hasNamesakes = $derived(new Set(granted.map(shortName)).size < granted.length);
+	const labels = $derived(folderLabels(shared, sharing.folders));
 
 	const isOnFolder = $derived(page.params.path !== undefined && page.url.search === '');
 	const current = $derived([user.home, ...shared].filter((name) => `${page.params.path}/`.startsWith(name)).at(-1));
@@ -34,7 +37,7 @@
 	<nav aria-label="Shared folders" class:wide-only={!isOnFolder}>
 		{#if !user.has_lost_home}{@render link(user.home, 'My folder', 'home')}{/if}
 		<p class="hint wide-only">Shared with you</p>
-		{#each shared as name (name)}{@render link(name, shortName(name), 'folder')}{/each}
+		{#each shared as name, index (name)}{@render link(name, labels[index] ?? '', 'folder')}{/each}
 	</nav>
 {/if}
 

@@ -51,7 +51,7 @@
 			<div>
 				<ContainerInvitation invitation={made.invitation} members={earlierMachines} />
 				<Details>
-					<p>The invitation works once, until {minute(made.expires)}. <code>kepler invite --revoke</code> ends it early.</p>
+					<p>The invitation works once, until {minute(made.expires)}.</p>
 					<p>The new machine must be able to reach {made.addresses.join(' or ')}.</p>
 					{#if made.local_only}
 						<p>

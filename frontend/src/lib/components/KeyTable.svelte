@@ -18,6 +18,7 @@
 
 	const SIGNS: Record<KeyInfo['kind'], IconName> = { key: 'key', link: 'link', public: 'eye' };
 	const WORDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'for everybody' };
+	const isOthersLink = ({ kind, user }: KeyInfo) => kind === 'link' && !!user && user !== session.user?.name;
 	const ended = (key: KeyInfo) => !!key.expires && Date.parse(key.expires) <= live.now;
 	const end = (key: KeyInfo) => (!key.expires ? 'never' : ended(key) ? `ended ${ago(key.expires, live.now)}` : day(Date.parse(key.expires)));
 </script>
@@ -42,7 +43,7 @@
 				<span role="rowheader" class="row">
 					<span class="sign" title={kind}><Icon name={key.is_device ? 'phone' : key.has_password ? 'lock' : SIGNS[key.kind]} /><span class="hidden">{kind}</span></span>
 					<span class="two">
-						<button class="link cut" onclick={() => onshow(key)}><span translate="no">{name}</span>{key.is_device && key.id === session.me?.id ? ' (this device)' : ''}</button>
+						<button class="link cut" onclick={() => onshow(key)}><span translate="no">{name}</span>{key.is_device && key.id === session.me?.id ? ' (this device)' : ''}{#if isOthersLink(key)}<span class="narrow-only">, by <span translate="no">{key.user}</span></span>{/if}</button>
 						<span class="hint narrow">
 							<span class="cut">{first}{others.length ? `, ${others.length} more` : ''}</span>
 							{#if key.expires}<span class="number">{ended(key) ? end(key) : `until ${end(key)}`}</span>

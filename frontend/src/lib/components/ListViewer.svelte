@@ -17,6 +17,8 @@
 </script>
 
 <script lang="ts">
+	import { tick } from 'svelte';
+	import { focusRow } from '$lib/state/rows';
 	import type { MenuItem } from './Menu.svelte';
 	import Viewer from './Viewer.svelte';
 
@@ -24,16 +26,30 @@
 		files: FileEntry[];
 		loading: boolean;
 		actions?: ((file: FileEntry) => MenuItem[]) | undefined;
+		/** Makes the list render the row of a file. */
+		reveal: (name: string) => void;
 	}
-	const { files, loading, actions }: Props = $props();
+	const { files, loading, actions, reveal }: Props = $props();
 
 	const viewing = $derived(page.state.viewing);
 	const group = $derived(viewing?.group);
 	const viewed = $derived(group ? files.filter((file) => groupOf(file) === group) : []);
 
+	/** The file that the user has gone to in the viewer. */
+	let lastShown: string | null = null;
+
 	function onshow(name: string): void {
+		lastShown = name;
 		if (group) replaceState(location.href, { ...page.state, viewing: { name, group } });
 	}
+
+	// The list returns to that file, once the router has restored its own position.
+	$effect(() => {
+		if (viewing || lastShown === null) return;
+		const name = lastShown;
+		lastShown = null;
+		void tick().then(() => focusRow(name, () => reveal(name)));
+	});
 
 	// The last file in the viewer was deleted.
 	$effect(() => {

@@ -4,6 +4,7 @@
 	import { plural } from '$lib/format/format';
 	import { crumbs, folder, refuse, shortName, visible } from '$lib/format/names';
 	import { isSystemFile } from '$lib/format/system-files';
+	import { storedForm } from '$lib/state/existing';
 	import { explain } from '$lib/state/explain';
 	import { into, type How } from '$lib/state/placing';
 	import { session } from '$lib/state/session.svelte';
@@ -58,8 +59,9 @@
 	async function make(event: SubmitEvent) {
 		event.preventDefault();
 		if (fresh === '' || wrong) return;
-		const name = `${at}${fresh}/`;
+		let name = `${at}${fresh}/`;
 		try {
+			name = await storedForm(name);
 			await api.folders.make(name);
 		} catch (error) {
 			// It is there already: that is as good.
@@ -96,7 +98,7 @@
 	{#if wrong}<p class="error">{wrong}</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>
-		<button class="button primary" disabled={!isTarget} onclick={() => onchoose(at)}>{verb} to {shortName(at) || 'Files'}</button>
+		<button class="button primary" disabled={!isTarget} onclick={() => onchoose(at)}><span class="cut">{verb} to {shortName(at) || 'Files'}</span></button>
 	{/snippet}
 </Dialog>
 

@@ -19,12 +19,11 @@
 		/** The folder of the new name, unless that starts with a slash. */
 		within?: string;
 		verb: string;
-		isFolder?: boolean;
 		attempt?: FailedAttempt | undefined;
 		onname: (name: string) => Promise<void>;
 		onclose: () => void;
 	}
-	const { title, name, within = folder(name), verb, isFolder = false, attempt, onname, onclose }: Props = $props();
+	const { title, name, within = folder(name), verb, attempt, onname, onclose }: Props = $props();
 	const asTyped = (full: string) => (full.startsWith(within) ? full.slice(within.length) : `/${full}`);
 	// svelte-ignore state_referenced_locally
 	let value = $state(attempt ? asTyped(attempt.name) : base(name));
@@ -36,10 +35,7 @@
 	const chosen = $derived(typed.startsWith('/') ? typed.slice(1) : within + typed);
 	const isUnchanged = $derived(typed === '' || chosen === name);
 	const wrong = $derived(isUnchanged ? null : refuse(chosen));
-	const consequences = $derived.by(() => {
-		if (verb !== 'Rename') return 'The copy starts without earlier versions.';
-		return isFolder ? 'Share links into it stop working.' : 'Share links to it stop working.';
-	});
+	const hint = $derived(verb === 'Copy' ? 'The copy starts without earlier versions.' : 'Use slashes for subfolders.');
 	const id = $props.id();
 
 	async function submit(event: SubmitEvent) {
@@ -70,7 +66,7 @@
 			<input data-first onfocus={select} class="input" bind:value spellcheck="false" autocomplete="off" aria-describedby="{id}-said" aria-invalid={!!wrong} />
 		</label>
 		<p id="{id}-said" class={wrong || error ? 'error' : 'hint'} role={error ? 'alert' : undefined}>
-			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : consequences)}
+			{wrong ?? error ?? hint}
 		</p>
 	</form>
 	{#snippet actions()}

@@ -4,6 +4,7 @@
 	import { api, ApiError } from '$lib/api';
 	import { fileHref } from '$lib/format/names';
 	import { drafts } from '$lib/state/drafts.svelte';
+	import { storedForm } from '$lib/state/existing';
 	import NameDialog from './NameDialog.svelte';
 
 	const { kind, prefix, onclose }: { kind: 'folder' | 'text file'; prefix: string; onclose: () => void } = $props();
@@ -12,13 +13,13 @@
 	const EXTENSION = /\.[a-z][\w-]*$/i;
 
 	async function makeText(typed: string): Promise<void> {
-		const name = EXTENSION.test(typed) ? typed : `${typed}.txt`;
+		const name = await storedForm(EXTENSION.test(typed) ? typed : `${typed}.txt`);
 		await drafts.create(name);
 		await goto(fileHref(name));
 	}
 
 	async function makeFolder(name: string): Promise<void> {
-		await api.folders.make(`${name}/`);
+		await api.folders.make(await storedForm(`${name}/`));
 		onclose();
 	}
 

@@ -2,7 +2,8 @@
 <script lang="ts">
 	import { onMount } from 'svelte';
 	import { api, type CreatedKey } from '$lib/api';
-	import { linkAddress } from '$lib/format/links';
+	import { day } from '$lib/format/format';
+	import { extendedEnd, linkAddress } from '$lib/format/links';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
@@ -20,8 +21,12 @@
 
 	onMount(() => link.start());
 
+	const endAt = (now: number): number => extendedEnd(link.value?.expires, ends, now);
+
 	const onsubmit = submission.handler(async () => {
-		onchange(await api.shares.change(id, ends > 0 ? { expires_in_secs: ends } : {}));
+		const now = Date.now();
+		link.value = await api.shares.change(id, ends > 0 ? { expires_in_secs: Math.ceil((endAt(now) - now) / 1000) } : {});
+		onchange(link.value);
 		isExtending = false;
 	});
 </script>
@@ -36,7 +41,8 @@
 		<ReachNotice {url} />
 		{#if isExtending}
 			<form class="grid" {onsubmit}>
-				<EndChooser bind:value={ends} />
+				<EndChooser extendsEnd={!!expires} bind:value={ends} />
+				<p role="status">{ends > 0 ? `It will work until ${day(endAt(Date.now()))}.` : 'It will not expire.'}</p>
 				{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 				<button class="button primary" disabled={submission.busy}>Save</button>
 			</form>

@@ -12,7 +12,6 @@
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { sharing } from '$lib/state/sharing.svelte';
 	import FileActions from './FileActions.svelte';
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
@@ -39,9 +38,14 @@
 	const rows = $derived(remote.value?.files.filter(({ file }) => settings.shows(file.name)) ?? []);
 	const files = $derived(rows.map(({ file }) => file));
 	let actions: FileActions | undefined = $state();
+	let rowList: VirtualList<RecentFile> | undefined = $state();
 
 	$effect(() => remote.poll(REFRESH_MS));
-	$effect(() => sharing.follow(''));
+
+	function reveal(name: string): void {
+		const index = files.findIndex((file) => file.name === name);
+		if (index >= 0) rowList?.reveal(index);
+	}
 
 	function describe(recent: RecentFile): string {
 		const author = isOwn(recent) ? 'you' : recent.saved_by;
@@ -68,7 +72,7 @@
 	<section class="card">
 		<Loaded {remote}>
 			{#snippet children(list)}
-				<VirtualList items={rows} height={64} key={({ file }) => file.name} role="list" label="Recent files">
+				<VirtualList bind:this={rowList} items={rows} height={64} key={({ file }) => file.name} role="list" label="Recent files">
 					{#snippet row(recent)}
 						{@const { file, saved_at } = recent}
 						{@const label = shortName(file.name)}
@@ -96,7 +100,7 @@
 
 <RowGestures items={itemsByName} />
 <RowShortcuts rows={files} items={itemsByName} />
-<ListViewer {files} loading={remote.value === null} actions={actions?.viewerItems} />
+<ListViewer {files} loading={remote.value === null} actions={actions?.viewerItems} {reveal} />
 <FileActions bind:this={actions} onchange={() => remote.load()} />
 
 <style>

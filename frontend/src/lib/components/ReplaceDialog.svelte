@@ -12,8 +12,8 @@
 		/** More collisions may follow, so the dialog offers to replace those too. */
 		hasMore?: boolean;
 		onreplace: (includesLater: boolean) => void;
-		/** Offers to store the new files under numbered names. */
-		onboth?: () => void;
+		/** Stores the new files under numbered names. */
+		onboth: () => void;
 		onclose: () => void;
 	}
 	const { names, keep = 'Cancel', hasMore = false, onreplace, onboth, onclose }: Props = $props();
@@ -27,12 +27,12 @@
 		{#each names.slice(0, 8) as name, index (index)}<li class="break" translate="no">{visible(name)}</li>{/each}
 		{#if names.length > 8}<li class="muted">and {count(names.length - 8)} more</li>{/if}
 	</ul>
-	{#if folders > 0}<p class="muted">The folders are merged. Files whose name already exists in the target are skipped.</p>{/if}
+	{#if folders > 0}<p class="muted">A merge skips the files whose name already exists in the target.</p>{/if}
 	{#if folders < names.length}<p class="muted">A replaced file stays under Versions, for as long as history is kept.</p>{/if}
 	{#if hasMore}<label class="choice"><input type="checkbox" bind:checked={includesLater} />Also replace existing files found later in this upload</label>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>{keep}</button>
-		{#if onboth}<button class="button" onclick={onboth}>Keep both</button>{/if}
+		<button class="button" onclick={onboth}>Keep both</button>
 		<button class="button primary" onclick={() => onreplace(hasMore && includesLater)}>{folders === names.length ? 'Merge' : 'Replace'}</button>
 	{/snippet}
 </Dialog>

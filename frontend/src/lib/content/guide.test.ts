@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { guideHref, splitAtGuide } from '$lib/format/guide';
 import { placeOfRemedy, REMEDIES } from '$lib/format/remedy-places';
 import { brokenLinks, buildGuide } from '../../../scripts/guide';
-import { excerpt, search, sectionsOf } from './guide';
+import { sectionsOf } from './guide';
+import { GuideSearch } from './guide-search';
 
 const ROOT = new URL('../../../../', import.meta.url);
 const { guide } = buildGuide();
@@ -56,9 +57,24 @@ test('the pages have no comments or other HTML left as text', () => {
 	expect(sections.filter(({ text }) => /<!--|<picture|<img|<details/.test(text)).map(({ href }) => href)).toEqual([]);
 });
 
-test('a search needs every word, and prefers headings', () => {
-	expect(search(sections, 'DEAD disk replace')[0]?.href).toBe('/settings/guide/disks#replace-a-dead-disk');
-	expect(search(sections, 'disk xylophone')).toEqual([]);
-	expect(search(sections, 'e')).toHaveLength(30);
-	expect(excerpt('a b c d e f g h Käse', 'kase')).toBe('… c d e f g h Käse');
+const search = new GuideSearch(sections);
+
+test.each([
+	['DEAD disk replace', 'disks#replace-a-dead-disk'],
+	['how do I add a machine?', 'install#add-a-machine'],
+	['2FA', 'people#add-a-second-factor'],
+	['two-factor', 'people#add-a-second-factor'],
+	['iPhone', 'phones'],
+	['I forgot my password', 'people#change-or-remove-a-person'],
+	['restoring a bakup', 'restore'],
+	['replace a dead machine quickly', 'disks#replace-a-dead-machine']
+])('a search for "%s" finds %s among its first three', (query, place) => {
+	expect(search.find(query).slice(0, 3).map(({ href }) => href)).toContain(`/settings/guide/${place}`);
+});
+
+test('a search has a limit, and shows the text around a match', () => {
+	expect(search.find('xylophone')).toEqual([]);
+	expect(search.find('e')).toHaveLength(30);
+	const cheese = new GuideSearch([{ ...sections[0]!, text: 'a b c d e f g h Käse' }]);
+	expect(cheese.find('kase')[0]?.excerpt).toBe('… c d e f g h Käse');
 });

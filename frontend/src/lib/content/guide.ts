@@ -1,6 +1,5 @@
-/** The guide as scripts/guide.ts builds it, and its search. */
+/** The guide as scripts/guide.ts builds it. */
 import { guideHref } from '../format/guide.ts';
-import { folded } from '../format/names.ts';
 import type { MarkdownNode } from './markdown';
 
 /** Where the node serves `guide.json` and the pictures. */
@@ -30,9 +29,6 @@ export interface GuideSection {
 	text: string;
 }
 
-const MAX_RESULTS = 30;
-const EXCERPT_WORDS = 28;
-const WORDS_BEFORE_MATCH = 6;
 const INLINE_TAGS = new Set(['a', 'code', 'em', 'strong', 's']);
 
 function spacedText(node: MarkdownNode): string {
@@ -54,29 +50,4 @@ export function sectionsOf(page: GuidePage): GuideSection[] {
 		} else section.text += `${textOf(node)} `;
 	}
 	return sections;
-}
-
-const wordsOf = (query: string): string[] => folded(query).split(/\s+/).filter(Boolean);
-
-/** The best sections that have every word. A word counts most in a heading, and the guide goes before the reference. */
-export function search(sections: GuideSection[], query: string): GuideSection[] {
-	const words = wordsOf(query);
-	if (words.length === 0) return [];
-	const matches = sections.flatMap((section) => {
-		const [heading, title, text] = [folded(section.heading), folded(section.page.title), folded(section.text)];
-		const weights = words.map((word) => (heading.includes(word) ? 4 : 0) + (title.includes(word) ? 2 : 0) + (text.includes(word) ? 1 : 0));
-		const score = weights.reduce((sum, weight) => sum + weight, section.page.isReference ? 0 : 3);
-		return weights.includes(0) ? [] : [{ section, score }];
-	});
-	return matches.sort((a, b) => b.score - a.score).slice(0, MAX_RESULTS).map(({ section }) => section);
-}
-
-/** The part of a text around its first match. */
-export function excerpt(text: string, query: string): string {
-	const wanted = wordsOf(query);
-	const words = text.trim().split(' ');
-	const match = words.findIndex((word) => wanted.some((part) => folded(word).includes(part)));
-	const start = Math.max(0, match - WORDS_BEFORE_MATCH);
-	const end = start + EXCERPT_WORDS;
-	return (start > 0 ? '… ' : '') + words.slice(start, end).join(' ') + (end < words.length ? ' …' : '');
 }

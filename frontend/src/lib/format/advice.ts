@@ -1,9 +1,14 @@
 /** Nodes name the flags and variables of the command line. Those names are stable, unlike the sentences around them. */
 
 const CONTROLS: Record<string, string> = {
+	'--append-only': 'the option “Append only”',
+	'--email': 'an e-mail address',
 	'--force': 'the option “Use the folder anyway”',
+	'--password-file': '“Password of the backup”',
+	'--replace': '“Replace files that have changed since”',
 	'--snapshot': '“Snapshot”',
 	'--take-over': 'the option “Continue it without a restore”',
+	'--to': '“Restore to”',
 	'`kepler backup snapshots`': 'the list of snapshots',
 	AWS_ACCESS_KEY_ID: 'the access key ID',
 	AWS_DEFAULT_REGION: 'region',

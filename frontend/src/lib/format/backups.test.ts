@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import type { BackupRestorePlan } from '$lib/api';
 import { mismatches } from '$lib/api/schemas';
-import { emptyTarget, machineOf, newPassword, scheduleOf, toChange, toOptions, toTarget } from './backups';
+import { describeSettings, emptyTarget, machineOf, newPassword, restoreDestination, scheduleOf, toChange, toOptions, toTarget } from './backups';
 
 describe('the target of a backup', () => {
 	it.each([
@@ -35,4 +36,14 @@ describe('the schedule of a backup', () => {
 it('makes a new password each time', () => {
 	expect(newPassword()).toMatch(/^[0-9a-z]{5}(-[0-9a-z]{5}){4}$/);
 	expect(newPassword()).not.toBe(newPassword());
+});
+
+it('keeps the slash that makes the destination of a restore a folder', () => {
+	expect([' /Recovered/ ', 'a/b.txt', '/', ''].map(restoreDestination)).toEqual(['Recovered/', 'a/b.txt', null, null]);
+});
+
+it('promises only the people and settings that a restore adds', () => {
+	const sentence = (new_users: number, has_new_settings: boolean) => describeSettings({ new_users, has_new_settings } as BackupRestorePlan);
+	expect(sentence(0, false)).toMatch(/^People and settings stay as they are/);
+	expect([sentence(2, true), sentence(1, false)]).toEqual(['It also brings back 2 people and the missing settings.', 'It also brings back 1 person.']);
 });

@@ -1,5 +1,5 @@
 /** The forms of a backup as the API takes them, and its state in words. */
-import type { BackupChange, BackupInfo, BackupProposal, BackupTask, S3Credentials } from '$lib/api';
+import type { BackupChange, BackupInfo, BackupProposal, BackupRestorePlan, BackupTask, S3Credentials } from '$lib/api';
 import { plural } from './format';
 import { DAY_SECS } from './history';
 import { trimSlashes } from './names';
@@ -105,4 +105,18 @@ export function faultsOf({ problem, last, attempts, waiting_for }: BackupInfo): 
 	if (last?.skipped) faults.push(`${plural(last.skipped, 'file')} could not be read.`);
 	if (waiting_for) faults.push(`${waiting_for}, which has the disk, is not running.`);
 	return faults;
+}
+
+/** The `to` of a restore, from what was typed; null for the original place. A slash at its end makes it a folder. */
+export function restoreDestination(typed: string): string | null {
+	const name = trimSlashes(typed);
+	if (name === '') return null;
+	return typed.trim().endsWith('/') ? `${name}/` : name;
+}
+
+/** What a whole restore does about people and settings, as a sentence. */
+export function describeSettings({ new_users = 0, has_new_settings }: BackupRestorePlan): string {
+	const parts = [...(new_users > 0 ? [plural(new_users, 'person', 'people')] : []), ...(has_new_settings ? ['the missing settings'] : [])];
+	if (parts.length === 0) return 'People and settings stay as they are now. A person who was removed does not come back.';
+	return `It also brings back ${parts.join(' and ')}.`;
 }

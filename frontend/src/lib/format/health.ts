@@ -17,6 +17,13 @@ export const SUMMARY_STYLES: Record<SummaryTone, StateStyle> = {
 	bad: { word: 'Needs action', tone: 'bad', icon: 'cross' }
 };
 
+/** The header's word for what Overview shows; null while that is loading. */
+export function overallStyle({ link, summary, summaryError }: { link: string; summary: Summary | null; summaryError: unknown }): StateStyle | null {
+	if (link === 'lost') return { word: 'not connected', tone: 'bad', icon: 'cross' };
+	if (summaryError) return { word: 'State unknown', tone: 'warn', icon: 'warn' };
+	return summary && SUMMARY_STYLES[summary.tone];
+}
+
 export const HEALTH_STYLES: Record<HealthWord, StateStyle> = {
 	ok: { word: 'Healthy', tone: 'good', icon: 'check' },
 	degraded: { word: 'Degraded', tone: 'warn', icon: 'wait' },

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fragment, linkAddress, reachOf, readFragment, readWelcome, welcomeAddress } from './links';
+import { extendedEnd, fragment, linkAddress, reachOf, readFragment, readWelcome, welcomeAddress } from './links';
 
 const [ID, SECRET] = ['KLABCDEFGHIJ234567AB', '9f'.repeat(32)];
 
@@ -30,4 +30,9 @@ it.each([
 	['internet', ['files.example.org', '172.32.0.1', '100.128.0.1', '10.1.example.org', 'local.example.org', '[2001:db8::1]']]
 ])('links that reach as far as the %s are recognized', (reach, hosts) => {
 	for (const host of hosts) expect(reachOf(`http://${host}:3000/share`), host).toBe(reach);
+});
+
+it('extends a link from its present end, or from now if that has passed', () => {
+	const end = (expires: string | null) => new Date(extendedEnd(expires, 7 * 86_400, Date.parse('2026-03-01'))).toISOString().slice(0, 10);
+	expect(['2026-04-01', '2026-02-01', null].map(end)).toEqual(['2026-04-08', '2026-03-08', '2026-03-08']);
 });

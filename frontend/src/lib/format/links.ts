@@ -10,6 +10,9 @@ export const ENDS: [seconds: number, label: string][] = [
 	[0, 'Never']
 ];
 
+/** The end of a link that is extended by `seconds`. They count from its present end, or from `now` if it has none ahead. */
+export const extendedEnd = (expires: string | null | undefined, seconds: number, now: number): number => Math.max(now, expires ? Date.parse(expires) : 0) + seconds * 1000;
+
 export const linkAddress = (origin: string, id: string, secret: string): string => `${origin}/share#${id}.${secret}`;
 
 /** What happened to a file or folder that a link was for. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Entry } from '$lib/state/activity.svelte';
-import { toLines } from './log';
+import { toLines, withBursts } from './log';
 import { splitAtNames } from './sentence';
 
 const write = (id: number, at: number, name: string, isDeletion: boolean, caller = 'KP1'): Entry => ({ id, at, topic: 'writes', tone: 'plain', text: '', write: { name, isDeletion, caller } });
@@ -28,4 +28,14 @@ it('shows a renamed folder as one line, and keeps what did not move with it', ()
 it('finds the names in a line, also where they repeat its words', () => {
 	expect(splitAtNames('Share Share', ['Share'])).toEqual(['Share ', 'Share', '']);
 	expect(splitAtNames('Renamed ab to a', ['', 'ab', 'a'])).toEqual(['Renamed ', 'ab', ' to ', 'a', '']);
+});
+
+it('shows a burst of one caller as one line, together with what the node has counted', () => {
+	const grouped = (entries: Entry[]) => withBursts(toLines(entries, authorOf, new Map()), authorOf).map(({ text }) => text);
+	const many = (isDeletion: boolean) => Array.from({ length: 200 }, (_, id) => write(id + 2, 1_000 + id, `a/${id % 2}/f`, isDeletion));
+	const counted: Entry = { id: 1, at: 900, topic: 'writes', tone: 'plain', text: '', burst: { caller: 'KP1', folder: 'a/0/', firstAt: 0, saved: 100, deleted: 0 } };
+	const others = [write(300, 1_300, 'b', false, 'root'), write(301, 99_000, 'a/late', false)];
+	expect(grouped([counted, ...many(false), ...others])).toEqual(['anna (laptop) saved 300 items in a/', 'Saved b', 'anna (laptop) saved a/late']);
+	expect(grouped([counted, ...many(true)])).toEqual(['anna (laptop) made 300 changes in a/']);
+	expect(grouped([...many(true), write(300, 1_300, 'a/', true)])).toEqual(['anna (laptop) deleted 200 items in a/', 'anna (laptop) deleted a/']);
 });

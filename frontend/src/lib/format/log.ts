@@ -1,6 +1,7 @@
-/** The lines of the activity log: who saved or deleted a file, and a rename of a file or a folder as one line. */
-import type { Entry, Write } from '$lib/state/activity.svelte';
-import { base, folder, isFolder } from './names';
+/** The lines of the activity log: who saved or deleted a file, and a rename or a burst of writes as one line. */
+import type { Burst, Entry, Write } from '$lib/state/activity.svelte';
+import { plural } from './format';
+import { base, commonFolder, folder, isFolder } from './names';
 
 export interface Line extends Entry {
 	/** The names in the text, in their order. */
@@ -11,6 +12,10 @@ export interface Line extends Entry {
 const MOVE_MS = 60_000;
 /** A folder's files follow it within this time. */
 const FOLDER_MOVE_MS = 600_000;
+/** A longer pause ends a burst. */
+const BURST_PAUSE_MS = 60_000;
+/** Fewer writes keep their own lines. */
+const MIN_BURST = 20;
 
 /**
  * The log in the order of `entries`. `authorOf` is empty for a caller without a name.
@@ -24,14 +29,60 @@ export function toLines(entries: Entry[], authorOf: (caller: string) => string, 
 	return entries
 		.filter((entry) => !halves.has(entry) && !isCovered(entry))
 		.map((entry) => {
+			if (entry.burst) return burstLine(entry, entry.burst, authorOf);
 			if (!entry.write) return { ...entry, names: entry.name ? [entry.name] : [] };
 			const author = entry.write.caller ? authorOf(entry.write.caller) : '';
 			const movedTo = moves.get(entry.id);
 			const { verb, names } = describeWrite(entry.write, movedTo);
-			const start = author ? `${author} ${verb}` : verb.charAt(0).toUpperCase() + verb.slice(1);
-			return { ...entry, name: movedTo ?? entry.name, text: `${start} ${names.join(' to ')}`, names: [author, ...names] };
+			return { ...entry, name: movedTo ?? entry.name, text: `${withAuthor(author, verb)} ${names.join(' to ')}`, names: [author, ...names] };
 		});
 }
+
+/** The lines with each caller's bursts of writes as one line. A burst takes the place of its last write. */
+export function withBursts(lines: Line[], authorOf: (caller: string) => string): Line[] {
+	const deleted = new Set(lines.flatMap(({ write }) => (write?.isDeletion ? write.name : [])));
+	const runs: Line[][] = [];
+	const openRuns = new Map<string, Line[]>();
+	for (const line of lines) {
+		const burst = asBurst(line);
+		// A deleted folder keeps its line, which is then looked up and may turn out to be a move.
+		const isOutermostFolder = line.write?.isDeletion && isFolder(line.write.name) && !deleted.has(folder(line.write.name));
+		if (!burst || isOutermostFolder) continue;
+		const run = openRuns.get(burst.caller ?? '');
+		if (run && burst.firstAt - (run.at(-1)?.at ?? 0) <= BURST_PAUSE_MS) run.push(line);
+		else {
+			const begun = [line];
+			runs.push(begun);
+			openRuns.set(burst.caller ?? '', begun);
+		}
+	}
+	const replacements = new Map<Line, Line[]>();
+	for (const run of runs.filter((run) => run.length >= MIN_BURST || run.some(({ burst }) => burst))) {
+		const parts = run.flatMap((line) => asBurst(line) ?? []);
+		const sum = (kind: 'saved' | 'deleted') => parts.reduce((total, part) => total + part[kind], 0);
+		// `commonFolder` takes names, so each folder gets a file.
+		const burst = { ...(parts[0] as Burst), folder: commonFolder(parts.map((part) => `${part.folder}file`)), saved: sum('saved'), deleted: sum('deleted') };
+		for (const line of run) replacements.set(line, line === run.at(-1) ? [burstLine(line, burst, authorOf)] : []);
+	}
+	return lines.flatMap((line) => replacements.get(line) ?? line);
+}
+
+/** A write as a burst of one. A move counts as its save and its deletion. */
+function asBurst({ burst, write, at, name }: Line): Burst | undefined {
+	if (!write) return burst;
+	const isSave = !write.isDeletion || name !== undefined;
+	return { caller: write.caller, folder: commonFolder([write.name, name ?? write.name]), firstAt: at, saved: Number(isSave), deleted: Number(write.isDeletion) };
+}
+
+function burstLine({ id, at, topic, tone }: Entry, burst: Burst, authorOf: (caller: string) => string): Line {
+	const { caller, folder, saved, deleted } = burst;
+	const author = caller ? authorOf(caller) : '';
+	const action = saved > 0 && deleted > 0 ? `made ${plural(saved + deleted, 'change')}` : `${saved > 0 ? 'saved' : 'deleted'} ${plural(saved + deleted, 'item')}`;
+	const text = withAuthor(author, folder ? `${action} in ${folder}` : action);
+	return { id, at, topic, tone, burst, text, names: [author, folder], ...(folder ? { name: folder } : {}) };
+}
+
+const withAuthor = (author: string, action: string): string => (author ? `${author} ${action}` : action.charAt(0).toUpperCase() + action.slice(1));
 
 function describeWrite({ name, isDeletion }: Write, movedTo: string | undefined): { verb: string; names: string[] } {
 	if (movedTo === undefined) return { verb: isDeletion ? 'deleted' : isFolder(name) ? 'created' : 'saved', names: [name] };

@@ -23,6 +23,12 @@ export function commonFolder(names: string[]): string {
 	return common;
 }
 
+/** The names without those that lie in a folder among them. */
+export function outermost(names: string[]): string[] {
+	const all = new Set(names);
+	return names.filter((name) => !crumbs(folder(name)).some(({ prefix }) => all.has(prefix)));
+}
+
 /** The folders on the way to a prefix: `a/b/` gives `a/` and `a/b/`. */
 export function crumbs(prefix: string): { label: string; prefix: string }[] {
 	const segments = prefix.split('/').filter((s) => s !== '');

@@ -29,6 +29,17 @@ export interface Entry {
 	node?: string;
 	name?: string;
 	write?: Write;
+	burst?: Burst;
+}
+
+/** Writes that followed each other closely. The entry has the time of the last one. */
+export interface Burst {
+	caller?: string | null | undefined;
+	/** Contains all their names. */
+	folder: string;
+	firstAt: number;
+	saved: number;
+	deleted: number;
 }
 
 /** A save or a deletion. */
@@ -194,6 +205,9 @@ export class Activity {
 	samples = $state.raw<Measured[]>([]);
 	/** Members whose past is missing, for they did not answer. */
 	silent = $state.raw<string[]>([]);
+	/** Writes were dropped here. The next answer for the whole hour counts them. */
+	lacksWrites = false;
+	#clearedAt = 0;
 	#next = this.entries.reduce((most, entry) => Math.max(most, entry.id), 0) + 1;
 	/** When this page began to see for itself. */
 	#began = Infinity;
@@ -206,6 +220,7 @@ export class Activity {
 	/** Takes an event of this page's own node; `ahead` as in {@link remember}. */
 	record(event: ClusterEvent, ahead = 0): void {
 		const described = describe(event);
+		if (event.type === 'lagged') this.lacksWrites = true;
 		if (described) this.note(described, whenOf(event, Date.now(), ahead));
 	}
 
@@ -257,6 +272,20 @@ export class Activity {
 		return others;
 	}
 
+	/** Takes the bursts of an answer for the whole hour, in place of the entries that they count. */
+	takeBursts({ bursts = [], events }: Recent, ahead = 0): void {
+		this.lacksWrites = false;
+		if (bursts.length === 0) return;
+		const counted = bursts.map(({ by, folder, first_at, last_at, saved, deleted }): Entry => {
+			const burst = { caller: by, folder, firstAt: Date.parse(first_at) - ahead, saved, deleted };
+			return { id: this.#next++, at: Date.parse(last_at) - ahead, topic: 'writes', tone: 'plain', text: '', burst };
+		});
+		const end = Math.max(...counted.map(({ at }) => at));
+		const listed = events.flatMap(({ event }) => (event.type === 'written' ? event.version : []));
+		this.entries = this.entries.filter(({ burst, write, at, what = '' }) => !burst && (!write || at > end || listed.includes(what)));
+		this.#show(counted.filter(({ at }) => at > this.#clearedAt));
+	}
+
 	#measured(past: Recent, ahead: number): void {
 		const sums = new Map((past.cluster ?? []).map((s) => [Date.parse(s.at), s]));
 		// In the last slot not everybody has measured yet.
@@ -284,7 +313,11 @@ export class Activity {
 	}
 
 	#show(entries: Entry[]): void {
-		this.entries = [...this.entries, ...entries].sort((a, b) => a.at - b.at || a.id - b.id).slice(-MOST_ENTRIES);
+		let surplus = this.entries.length + entries.length - MOST_ENTRIES;
+		if (surplus > 0) this.lacksWrites = true;
+		const all = [...this.entries, ...entries].sort((a, b) => a.at - b.at || a.id - b.id);
+		// The frequent kinds give way first.
+		this.entries = all.filter(({ write, fine }) => !(write || fine) || surplus-- <= 0).slice(-MOST_ENTRIES);
 	}
 
 	measure(sample: Measured): void {
@@ -303,6 +336,7 @@ export class Activity {
 	}
 
 	clear(): void {
+		this.#clearedAt = Date.now();
 		this.entries = [];
 	}
 

@@ -63,6 +63,22 @@ describe('the past that the members tell', () => {
 		expect(activity.entries.map((e) => (NOW - e.at) / 60_000)).toEqual([20, 10]);
 	});
 
+	it('keeps rare events in a flood of writes, and counts each write once with the bursts of the node', () => {
+		const write = (number: number) => ({ ...stored(`b.00.${number}`), created_at: at(3_000 - number) }) as PastEvent;
+		activity.note({ topic: 'membership', tone: 'bad', text: 'c is down' }, NOW - 3_500_000);
+		for (let number = 0; number < 2_500; number++) activity.record(write(number));
+		vi.advanceTimersByTime(100);
+		expect([texts()[0], activity.lacksWrites]).toEqual(['c is down', true]);
+		const bursts = [{ folder: '', first_at: at(3_000), last_at: at(701), saved: 2_300, deleted: 0 }];
+		const answer = past({ bursts, events: Array.from({ length: 200 }, (_, index) => event('a', 0, index, write(2_300 + index))) });
+		for (let round = 0; round < 2; round++) {
+			activity.remember(answer);
+			activity.takeBursts(answer);
+		}
+		expect(activity.entries.reduce((sum, { write, burst }) => sum + (burst?.saved ?? Number(!!write)), 0)).toBe(2_500);
+		expect(activity.lacksWrites).toBe(false);
+	});
+
 	it('does not bring back what was cleared', () => {
 		activity.record(stored());
 		vi.advanceTimersByTime(100);

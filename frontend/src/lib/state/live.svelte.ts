@@ -291,9 +291,11 @@ class Live {
 		if (session.isMember) return;
 		this.#pastAt = Date.now();
 		try {
-			const past = await api.recent(this.#told ? PAST_SECS : HOUR_SECS);
+			const isWholeHour = !this.#told || activity.lacksWrites;
+			const past = await api.recent(isWholeHour ? HOUR_SECS : PAST_SECS);
 			const told = this.#told;
 			for (const event of activity.remember(past, this.#ahead)) if (told) this.#fly(event.node, event.event);
+			if (isWholeHour) activity.takeBursts(past, this.#ahead);
 			this.#told = true;
 		} catch {
 			// The stream of events notices a lost node and says so.

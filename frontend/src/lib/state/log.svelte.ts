@@ -1,7 +1,7 @@
 /** The activity log as it is shown. Events have only key ids and halves of moves, so the rest is looked up for the lines in sight. */
 import { SvelteMap } from 'svelte/reactivity';
 import { api, ApiError } from '$lib/api';
-import { isDeletedWith, toLines } from '$lib/format/log';
+import { isDeletedWith, toLines, withBursts, type Line } from '$lib/format/log';
 import { activity, type Entry, type Write } from './activity.svelte';
 import { authors } from './authors.svelte';
 import { session } from './session.svelte';
@@ -36,12 +36,15 @@ class Log {
 		});
 	}
 
+	withBursts(lines: Line[]): Line[] {
+		return withBursts(lines, (caller) => this.#authorOf(caller));
+	}
+
 	/** Looks up what the line of an entry lacks. */
 	complete(entry: Entry): void {
-		const { write } = entry;
-		if (!write || !session.seesHistory) return;
-		this.learnCaller(write.caller);
-		if (!write.isDeletion) return;
+		if (!session.seesHistory) return;
+		this.learnCaller((entry.write ?? entry.burst)?.caller);
+		if (!entry.write?.isDeletion) return;
 		// The line of a moved folder replaces those of its files, and may be out of sight.
 		const folders = activity.entries.filter((other) => isDeletedWith(entry, other));
 		for (const { id, write: deletion } of [entry, ...folders]) {

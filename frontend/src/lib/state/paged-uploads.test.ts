@@ -23,16 +23,15 @@ const failed = (type: string, status: number): FileOutcome => ({ failed: { type,
 const sentAlone = () => vi.mocked(upload).mock.calls.map(([{ name }]) => name);
 const item = (name: string): Upload => uploads.items.find((one) => one.name === name)!;
 
-let pages: { path: string; index: IndexEntry[]; bytes: number; signal: AbortSignal }[];
+let pages: { path: string; index: IndexEntry[]; bytes: number }[];
 const entries = () => pages.flatMap(({ index }) => index);
 
 function answerPages(outcomeOf: (entry: IndexEntry) => FileOutcome | Promise<FileOutcome>): void {
-	vi.mocked(sendBody).mockImplementation(async (_method, path, _headers, body, onProgress, signal) => {
+	vi.mocked(sendBody).mockImplementation(async (_method, path, _headers, body, onProgress) => {
 		const index: IndexEntry[] = JSON.parse((await body.text()).split('\n')[0]!);
-		pages.push({ path, index, bytes: body.size, signal });
+		pages.push({ path, index, bytes: body.size });
 		await tick();
 		const files = await Promise.all(index.map(outcomeOf));
-		signal.throwIfAborted();
 		onProgress(body.size);
 		return { files };
 	});
@@ -156,28 +155,16 @@ it('fails the files of lost responses, gives up on pages, and confirms those fil
 	expect(sentAlone()).toHaveLength(100 - lost);
 });
 
-it('reads only the files of the next pages, and sends none of them once they are cancelled', async () => {
+it('reads only the files of the next pages, and after a cancel reports those that were sent', async () => {
 	const release = holdPages();
 	uploads.add(files(500));
 	await until(() => expect(pages).toHaveLength(2));
 	expect(uploads.items.filter(({ state }) => state !== 'waiting').length).toBeLessThan(40);
 	uploads.cancelAll();
-	expect(pages.map(({ signal }) => signal.aborted)).toEqual([true, true]);
 	release();
 	uploads.add(files(1, 3, 'later'));
-	await untilSums({ done: 1, unfinished: 0 });
+	await untilSums({ done: entries().length + 1, unfinished: 0 });
 	expect(pages).toHaveLength(2);
-});
-
-it('reports the files of a page that was under way when all were cancelled', async () => {
-	const release = holdPages();
-	uploads.add(files(500));
-	await until(() => expect(pages).toHaveLength(2));
-	for (const [, , , body, onProgress] of vi.mocked(sendBody).mock.calls) onProgress(body.size);
-	uploads.cancelAll();
-	expect(pages.map(({ signal }) => signal.aborted)).toEqual([false, false]);
-	release();
-	await untilSums({ done: entries().length, unfinished: 0 });
 });
 
 it('reports a file as stored if it was cancelled too late', async () => {

@@ -1,9 +1,37 @@
-import { afterEach, expect, it, vi } from 'vitest';
-import { api, ApiError, type Listing, type Receipt } from '$lib/api';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { api, ApiError, type Listing, type Receipt, type Stat } from '$lib/api';
 import { into, place } from './placing';
+import { questions, type Question, type Reply } from './questions.svelte';
+import { remove, type DoomedFile } from './removal';
 import { toasts } from './toasts.svelte';
 
 const messages = () => toasts.items.map(({ tone, text }) => `${tone}: ${text}`);
+const unchanged = async (): Promise<void> => {};
+const file = (name: string, conflicts = 0) => ({ name, etag: '"n.1.2"', conflicts }) as DoomedFile;
+
+let stored: Set<string>;
+let linked: string[];
+let asked: Question[];
+let replies: Reply[];
+
+beforeEach(() => {
+	[stored, linked, asked, replies] = [new Set(), [], [], []];
+	vi.spyOn(questions, 'ask').mockImplementation(async (question) => {
+		asked.push(question);
+		return replies.shift() ?? 'no';
+	});
+	vi.spyOn(api.shares, 'linkedNames').mockImplementation(async (prefix) => new Set(linked.filter((name) => name.startsWith(prefix))));
+	vi.spyOn(api, 'head').mockImplementation(async (name) => (stored.has(name) ? api.headOf(new Headers({ ETag: '"n.1.1"' })) : null));
+	vi.spyOn(api, 'list').mockImplementation(async ({ prefix = '' }) => ({ files: [...stored].filter((name) => name.startsWith(prefix)).map((name) => ({ name })) }) as Listing);
+	vi.spyOn(api.folders, 'make').mockImplementation(async (name) => void stored.add(name));
+	vi.spyOn(api, 'remove').mockImplementation(async (name) => void stored.delete(name));
+	vi.spyOn(api, 'move').mockImplementation(async (from, to, _, over) => {
+		if (stored.has(to) && !over) throw new ApiError('precondition-failed', 412, 'exists');
+		stored.delete(from);
+		stored.add(to);
+		return {} as Receipt;
+	});
+});
 
 afterEach(() => {
 	vi.restoreAllMocks();
@@ -18,8 +46,8 @@ it('gives entries with the same base name different targets', () => {
 });
 
 it('counts only the entries that moved', async () => {
-	vi.spyOn(api, 'move').mockRejectedValue(new ApiError('precondition-failed', 412, 'exists')).mockResolvedValueOnce({} as Receipt);
-	await place('move', into(['a', 'b', 'c'], 'box/'), async () => {});
+	stored = new Set(['box/b', 'box/c']);
+	await place('move', into(['a', 'b', 'c'], 'box/'), unchanged);
 	expect(messages()).toEqual(['plain: Moved 1 of 3 entries to box']);
 });
 
@@ -28,8 +56,78 @@ it.each([
 	[2, 1, ['bad: Copy f: no space', 'bad: Copied only 2 files of d to box']],
 	[0, 1, ['bad: Copy f: no space']]
 ])('reports a folder copy with %i files copied and %i failed', async (done, failed, expected) => {
-	vi.spyOn(api, 'list').mockResolvedValue({ files: [] as Listing['files'] } as Listing);
 	vi.spyOn(api.folders, 'copy').mockResolvedValue({ done, failed, kept: new Set(), problems: new Map(failed ? [['d/f', new Error('no space')]] : []) });
-	await place('copy', into(['d/'], 'box/'), async () => {});
+	await place('copy', into(['d/'], 'box/'), unchanged);
 	expect(messages()).toEqual(expected);
+});
+
+it('moves a selected folder whole, without the files that were selected in it', () => {
+	expect(into(['Rome/', 'Rome/1.txt', 'Rome/sub/2.txt', 'Rome 3.txt'], 'to/').map(({ to }) => to)).toEqual(['to/Rome/', 'to/Rome 3.txt']);
+});
+
+it('asks before a move or a delete ends a link that the node knows, and only then', async () => {
+	stored = new Set(['a', 'ab', 'd/x']);
+	linked = ['ab', 'd/x'];
+	await place('move', into(['ab', 'd/'], 'box/'), unchanged);
+	expect(await remove([file('ab')], null, unchanged)).toBe(false);
+	expect(asked).toMatchObject([
+		{ verb: 'Move', consequences: ['Share links to ab, x stop working, also if you undo this.'] },
+		{ verb: 'Delete', consequences: ['Share links to it stop working, also if you undo this.'] }
+	]);
+	expect([...stored]).toEqual(['a', 'ab', 'd/x']);
+	replies = ['yes'];
+	await remove([file('a')], null, unchanged);
+	await remove([file('ab')], null, unchanged);
+	expect([asked.length, [...stored]]).toEqual([3, ['d/x']]);
+});
+
+it('changes nothing if the node cannot say which names have links', async () => {
+	stored = new Set(['a']);
+	vi.mocked(api.shares.linkedNames).mockRejectedValue(new Error('no answer'));
+	await remove([file('a')], null, unchanged);
+	await place('move', into(['a'], 'box/'), unchanged);
+	expect([messages(), [...stored]]).toEqual([['bad: Delete: no answer', 'bad: Move: no answer'], ['a']]);
+});
+
+it('asks before it deletes a file with a conflict, and then deletes every version', async () => {
+	vi.spyOn(api, 'stat').mockResolvedValue({ versions: [{ version: 'n.1.2' }, { version: 'm.1.1' }] } as Stat);
+	replies = ['yes'];
+	await remove([file('a', 1)], null, unchanged);
+	expect(asked).toMatchObject([{ consequences: [expect.stringContaining('conflicting versions')] }]);
+	expect(vi.mocked(api.remove).mock.calls).toEqual([['a', { etag: '"n.1.2"' }], ['a', { version: 'm.1.1' }]]);
+});
+
+it('keeps a folder whose last file is moved or deleted', async () => {
+	stored = new Set(['one/a', 'two/b', 'three/c', 'three/d']);
+	await place('move', into(['one/a', 'three/c'], 'box/'), unchanged);
+	await remove([file('two/b')], null, unchanged);
+	expect([...stored].sort()).toEqual(['box/a', 'box/c', 'one/', 'three/d', 'two/']);
+});
+
+it('asks if Undo finds the old name taken', async () => {
+	stored = new Set(['list']);
+	await place('move', [{ from: 'list', to: 'shopping' }], unchanged);
+	stored.add('list');
+	toasts.items[0]?.action?.run();
+	await vi.waitFor(() => expect(asked).toEqual([{ kind: 'taken', names: ['list'] }]));
+});
+
+const [COMPOSED, DECOMPOSED] = ['Caf\u00e9', 'Cafe\u0301'];
+
+it.each([
+	['both', 'b.txt', ['b.txt', 'b (1).txt'], ['b.txt', 'b (1).txt', 'b (2).txt']],
+	['both', COMPOSED, [DECOMPOSED], [DECOMPOSED, `${DECOMPOSED} (1)`]],
+	['yes', DECOMPOSED, [COMPOSED], [COMPOSED]],
+	['yes', `${COMPOSED}/x`, [`${DECOMPOSED}/x`], [`${DECOMPOSED}/x`]]
+] as const)('the reply %s to a rename onto %s', async (reply, to, before, after) => {
+	stored = new Set(['a', ...before]);
+	replies = [reply];
+	await place('move', [{ from: 'a', to }], unchanged);
+	expect([asked, [...stored]]).toEqual([[{ kind: 'taken', names: [before[0]] }], after]);
+});
+
+it('renames a file to its own other Unicode form', async () => {
+	stored = new Set([DECOMPOSED]);
+	await place('move', [{ from: DECOMPOSED, to: COMPOSED }], unchanged);
+	expect([asked, [...stored]]).toEqual([[], [COMPOSED]]);
 });

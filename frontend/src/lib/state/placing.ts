@@ -1,7 +1,10 @@
 /** Files and folders that move or are copied elsewhere: what the nodes are asked, what is said of it, and the way back. */
 import { api, ApiError, type Durability } from '$lib/api';
 import { count, plural } from '$lib/format/format';
-import { base, beside, folder, isFolder, shortName } from '$lib/format/names';
+import { base, beside, folder, isFolder, outermost, shortName } from '$lib/format/names';
+import { exists, storedForm } from './existing';
+import { keepFolders, linkWarnings } from './leaving';
+import { questions } from './questions.svelte';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
 import { inTurns } from './turns';
@@ -13,21 +16,24 @@ export interface Step {
 	to: string;
 }
 
+/** Names that look the same are equal in this form. */
+const comparable = (name: string): string => name.normalize('NFC');
+
 /**
- * Plans a move or copy into a folder. Skips entries that are already there, and a folder that would go into itself.
+ * Plans a move or copy into a folder. Skips entries that are already there or go with their folder, and a folder that would go into itself.
  * Search results can share a base name: they are numbered, so that no selected entry replaces another.
  */
 export function into(names: string[], to: string): Step[] {
-	const steps = names.map((from) => ({ from, to: to + base(from) })).filter(({ from, to }) => from !== to && !(isFolder(from) && to.startsWith(from)));
-	const claimed = new Set(names);
-	const wanted = new Set(steps.map((step) => step.to));
+	const steps = outermost(names).map((from) => ({ from, to: to + base(from) })).filter(({ from, to }) => from !== to && !(isFolder(from) && to.startsWith(from)));
+	const claimed = new Set(names.map(comparable));
+	const wanted = new Set(steps.map((step) => comparable(step.to)));
 	const lastNumbers = new Map<string, number>();
 	for (const step of steps) {
 		const name = step.to;
 		let number = lastNumbers.get(name) ?? 0;
-		while (claimed.has(step.to) || (step.to !== name && wanted.has(step.to))) step.to = numbered(name, ++number);
+		while (claimed.has(comparable(step.to)) || (step.to !== name && wanted.has(comparable(step.to)))) step.to = numbered(name, ++number);
 		lastNumbers.set(name, number);
-		claimed.add(step.to);
+		claimed.add(comparable(step.to));
 	}
 	return steps;
 }
@@ -37,22 +43,65 @@ const numbered = (name: string, number: number): string => (isFolder(name) ? `${
 /** Whether it is a name alone that changes. */
 const renames = (how: How, steps: Step[]): boolean => how === 'move' && steps.every((step) => folder(step.from) === folder(step.to));
 
+const verbOf = (how: How, steps: Step[]): string => (how === 'copy' ? 'Copy' : renames(how, steps) ? 'Rename' : 'Move');
+
 /**
- * Moves or copies, and answers which steps were done, what failed, and of which the place is taken: nothing was done about these.
- * With `over` files are replaced, and folders put together with what is there.
+ * Moves or copies, and returns which steps were done and what failed. It asks before it ends a link, and about targets that exist.
+ * `onstart` is called unless the user declines the first question.
  */
-export async function place(how: How, steps: Step[], changed: () => Promise<void>, over = false): Promise<{ done: Step[]; taken: Step[]; failed: Failure[] }> {
+export async function place(how: How, steps: Step[], changed: () => Promise<void>, onstart?: () => void): Promise<{ done: Step[]; failed: Failure[] }> {
+	const verb = verbOf(how, steps);
+	const names = steps.map(({ from }) => from);
+	let done: Step[] = [];
+	try {
+		const consequences = how === 'move' ? await linkWarnings(names) : [];
+		if (consequences.length > 0 && (await questions.ask({ kind: 'confirm', verb, names, consequences })) === 'no') return { done, failed: [] };
+		onstart?.();
+		let outcome = await perform(how, steps, changed, false);
+		done = outcome.done;
+		while (outcome.taken.length > 0) {
+			const { taken } = outcome;
+			const reply = await questions.ask({ kind: 'taken', names: taken.map(({ to }) => to) });
+			if (reply === 'no') break;
+			outcome = await perform(how, reply === 'both' ? await withFreeNames(taken) : taken, changed, reply === 'yes');
+			done = [...done, ...outcome.done];
+		}
+		return { done, failed: outcome.failed };
+	} catch (error) {
+		toasts.fail(verb, error);
+		return { done, failed: [{ name: names[0] ?? '', error }] };
+	}
+}
+
+/** The steps with a numbered target beside the one that is taken. */
+async function withFreeNames(steps: Step[]): Promise<Step[]> {
+	const free: Step[] = [];
+	for (const { from, to } of steps) {
+		let number = 1;
+		while (await exists(await storedForm(numbered(to, number)))) number += 1;
+		free.push({ from, to: numbered(to, number) });
+	}
+	return free;
+}
+
+/** Nothing is done about the steps whose target is `taken`. With `over`, files are replaced and folders are merged instead. */
+async function perform(how: How, steps: Step[], changed: () => Promise<void>, over: boolean): Promise<{ done: Step[]; taken: Step[]; failed: Failure[] }> {
 	const [taken, done, failed]: [Step[], Step[], Failure[]] = [[], [], []];
+	const forms = new Map<string, Promise<string>>();
 	/** Files that arrived from folders in which others failed. */
 	let partialFiles = 0;
 	const one = steps.length === 1 ? (steps[0] as Step) : null;
 	const what = one ? shortName(one.from) : plural(steps.length, 'entry', 'entries');
 	const doing = how === 'copy' ? 'Copying' : renames(how, steps) ? 'Renaming' : 'Moving';
 	await toasts.during(`${doing} ${what}…`, async (tell) => {
-		await inTurns(steps, async (step) => {
+		await inTurns(steps, async ({ from, to }) => {
+			const step = { from, to };
 			try {
+				const stored = await storedForm(to, forms);
+				// A rename may change only the Unicode form.
+				if (stored !== from || how === 'copy') step.to = stored;
 				if (!isFolder(step.from)) await (over ? replace(how, step) : write(how, step, null));
-				else if (!over && (await isThere(step.to))) taken.push(step);
+				else if (!over && (await exists(step.to))) taken.push(step);
 				else {
 					const outcome = await api.folders[how](step.from, step.to, ({ done, total }) =>
 						tell(`${doing} ${shortName(step.from)}: ${count(done)} of ${plural(total, 'file')}…`, total > 0 ? done / total : 0)
@@ -69,8 +118,9 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 				else failed.push({ name: step.from, error });
 			}
 		});
+		if (how === 'move') await keepFolders(done.filter(({ from, to }) => !to.startsWith(folder(from))).map(({ from }) => from));
 	});
-	toasts.failAll(how === 'copy' ? 'Copy' : renames(how, steps) ? 'Rename' : 'Move', failed);
+	toasts.failAll(verbOf(how, steps), failed);
 	await changed();
 	if (done.length === 0 && partialFiles === 0) return { done, taken, failed };
 	const said = how === 'copy' ? 'Copied' : renames(how, steps) ? 'Renamed' : 'Moved';
@@ -84,11 +134,6 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	toasts.show(text, tone, how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
 	return { done, taken, failed };
 }
-
-const isThere = async (prefix: string): Promise<boolean> => {
-	const { files, prefixes = [] } = await api.list({ prefix, limit: 1 });
-	return files.length + prefixes.length > 0;
-};
 
 const write = (how: How, { from, to }: Step, over: string | null, durability: Durability = settings.durability) =>
 	how === 'move' ? api.move(from, to, durability, over) : api.copy({ from }, to, durability, over ?? undefined);

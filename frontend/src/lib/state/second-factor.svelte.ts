@@ -7,6 +7,7 @@ import { toasts } from './toasts.svelte';
 /** By kind of problem, for a `Submission`. */
 export const CODE_MESSAGES = {
 	'wrong-password': 'The password is wrong.',
+	'code-required': 'Enter your second factor too.',
 	'wrong-code': 'This code is wrong.',
 	'code-used': 'This code was already used. Enter the next one.',
 	'clock-off': 'This code is for another time. Check your phone’s clock. If it is right, ask the administrator to check the store’s.',
@@ -33,7 +34,7 @@ export class PasswordSignIn {
 			if (!this.otp) warnOfRemovedFactor().catch(() => {});
 			return true;
 		} catch (error) {
-			if (!(error instanceof ApiError && error.kind === 'code-required')) throw error;
+			if (this.needsCode || !(error instanceof ApiError && error.kind === 'code-required')) throw error;
 			this.needsCode = true;
 			return false;
 		}

@@ -1,33 +1,15 @@
 /** Which folders have other members, and which files and folders have a link. */
 import { untrack } from 'svelte';
 import { api, type FolderAccess, type KeyInfo } from '$lib/api';
-import { sharedBy } from '$lib/format/grants';
-import { KeyList } from './keys.svelte';
 import { Remote } from './remote.svelte';
 import { session } from './session.svelte';
 
-/** Each link to a selection takes a request of its own. */
-const MOST_SELECTIONS = 20;
-
 export const isOwnLink = (key: KeyInfo): boolean => key.kind === 'link' && (key.user ? key.user === session.user?.name : key.made_by === session.me?.id);
-
-const isActiveLink = ({ kind, expires }: KeyInfo): boolean => kind === 'link' && (!expires || Date.parse(expires) > Date.now());
-
-/** The names that have a link. Selections are looked up only if they can have items in the folder `prefix`. */
-async function readLinked(prefix: string, signal: AbortSignal): Promise<ReadonlySet<string>> {
-	const links = new KeyList(isActiveLink);
-	signal.addEventListener('abort', () => links.stop());
-	await links.load();
-	const grants = links.items.flatMap((link) => (link.selected ? [] : link.grants));
-	const selections = links.rows.filter((link) => link.selected && isOwnLink(link) && prefix.startsWith(sharedBy(link.grants)));
-	for (const { id } of selections.slice(0, MOST_SELECTIONS)) grants.push(...(await api.shares.get(id, signal)).grants);
-	return new Set(grants.map(({ on }) => on));
-}
 
 class Sharing {
 	#prefix = '';
 	readonly #folders = new Remote(api.sharing.folders);
-	readonly #linked = new Remote((signal) => readLinked(this.#prefix, signal));
+	readonly #linked = new Remote((signal) => api.shares.linkedNames(this.#prefix, signal));
 	readonly #caller = $derived(session.me?.id);
 	readonly folders: FolderAccess[] = $derived(this.#folders.value ?? []);
 
@@ -48,7 +30,7 @@ class Sharing {
 	load(prefix = this.#prefix): void {
 		this.#prefix = prefix;
 		this.loadFolders();
-		if (session.me && session.shares) void this.#linked.load();
+		if (session.me && (session.shares || session.writes)) void this.#linked.load();
 	}
 
 	/** For `$effect`: loads once the caller is known, and again for another caller. */

@@ -325,7 +325,7 @@ class Uploads {
 				attributes: dateAttributes(item.file.lastModified),
 				durability: item.durability,
 				over,
-				onProgress: (sent) => item.progress(sent),
+				onProgress: (sent) => signal.aborted || item.progress(sent),
 				signal
 			});
 		for (let changed = 0; ; changed += 1) {

@@ -27,13 +27,13 @@
 
 	const shown = $derived.by(() => {
 		const wanted = words.trim().toLowerCase();
-		return log.lines
-			.filter((e) => !off.has(e.topic) && (paused === null || e.id <= paused) && (wanted === '' || e.text.toLowerCase().includes(wanted)))
-			.reverse();
+		const lines = log.lines.filter((e) => !off.has(e.topic) && (paused === null || e.id <= paused));
+		// A search also finds the single writes of a burst.
+		return (wanted === '' ? log.withBursts(lines) : lines.filter((e) => e.text.toLowerCase().includes(wanted))).reverse();
 	});
 	// The search needs the authors of the lines that are out of sight too.
 	$effect(() => {
-		if (words !== '') for (const { write } of activity.entries) untrack(() => log.learnCaller(write?.caller));
+		if (words !== '') for (const { write, burst } of activity.entries) untrack(() => log.learnCaller((write ?? burst)?.caller));
 	});
 	const span = $derived(activity.span(live.now));
 	const waiting = $derived(paused === null ? 0 : activity.entries.filter((e) => e.id > (paused ?? 0)).length);
@@ -60,7 +60,7 @@
 		<header class="tools">
 			<h2>Log</h2>
 			<label class="search"><span class="hidden">Search the log</span><input class="input" type="search" placeholder="Search" bind:value={words} /></label>
-			<button class="button small" aria-pressed={paused !== null} onclick={() => (paused = paused === null ? (activity.entries.at(-1)?.id ?? 0) : null)}>
+			<button class="button small" aria-pressed={paused !== null} onclick={() => (paused = paused === null ? Math.max(0, ...activity.entries.map(({ id }) => id)) : null)}>
 				<Icon name={paused === null ? 'pause' : 'play'} size={15} />{paused === null ? 'Hold' : `Go on${waiting ? ` (${count(waiting)} new)` : ''}`}
 			</button>
 			<button class="button small" onclick={() => activity.clear()}>Clear</button>

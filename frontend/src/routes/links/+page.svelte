@@ -1,4 +1,4 @@
-<!-- The share links that a user has made. -->
+<!-- The share links that a user has made, and those of others in the folders that the user owns. -->
 <script lang="ts">
 	import EndedLinks from '$lib/components/EndedLinks.svelte';
 	import GuideLink from '$lib/components/GuideLink.svelte';

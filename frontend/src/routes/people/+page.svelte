@@ -3,15 +3,14 @@
 	import { onMount } from 'svelte';
 	import { page } from '$app/state';
 	import { api, type UserInfo, type Welcome } from '$lib/api';
-	import Dialog from '$lib/components/Dialog.svelte';
 	import GuideLink from '$lib/components/GuideLink.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
-	import OnlyAdminNotice from '$lib/components/people/OnlyAdminNotice.svelte';
 	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
 	import ProviderCard from '$lib/components/people/ProviderCard.svelte';
 	import RemoveFactorDialog from '$lib/components/people/RemoveFactorDialog.svelte';
+	import RemovePersonDialog from '$lib/components/people/RemovePersonDialog.svelte';
 	import ResetDialog from '$lib/components/people/ResetDialog.svelte';
 	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
 	import WelcomeDialog from '$lib/components/people/WelcomeDialog.svelte';
@@ -51,12 +50,6 @@
 	}
 
 	const invite = ({ name }: UserInfo) => api.users.createWelcome(name).then(onsaved, (error: unknown) => toasts.fail('Welcome link', error));
-
-	async function remove({ name }: UserInfo): Promise<void> {
-		dialog = null;
-		await api.users.remove(name).catch((error: unknown) => toasts.fail(`Remove ${name}`, error));
-		await users.load();
-	}
 
 	const menu = (user: Person): MenuItem[] => [
 		{ label: 'Permissions…', icon: 'folder', run: () => (dialog = { kind: 'edit', user }) },
@@ -117,21 +110,11 @@
 {#if dialog?.kind === 'add'}<PersonDialog {onsaved} {onclose} />
 {:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} isOnlyAdmin={isOnlyAdmin(dialog.user, users.value ?? [])} {onsaved} {onclose} />
 {:else if dialog?.kind === 'quota'}<QuotaDialog folder={dialog.user.home} {onclose} />
-{:else if dialog?.kind === 'reset'}<ResetDialog user={dialog.user.name} {onsaved} {onclose} />
+{:else if dialog?.kind === 'reset'}<ResetDialog user={dialog.user} {onsaved} {onclose} />
 {:else if dialog?.kind === 'remove-factor'}<RemoveFactorDialog user={dialog.user.name} {onclose} />
-{:else if dialog?.kind === 'sign-out'}<SignOutDialog user={dialog.user.name} {onclose} />
+{:else if dialog?.kind === 'sign-out'}<SignOutDialog user={dialog.user} {onclose} />
 {:else if dialog?.kind === 'welcome'}<WelcomeDialog welcome={dialog.welcome} {onclose} />
-{:else if dialog?.kind === 'remove'}
-	{@const { user } = dialog}
-	<Dialog title="Remove {user.name}?" {onclose}>
-		{#if isOnlyAdmin(user, users.value ?? [])}<OnlyAdminNotice name={user.name} />{/if}
-		<p class="break">Their devices, app keys and links stop working. The files in {visible(user.home)} are kept.</p>
-		{#snippet actions()}
-			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button danger" onclick={() => void remove(user)}><Icon name="trash" />Remove</button>
-		{/snippet}
-	</Dialog>
-{/if}
+{:else if dialog?.kind === 'remove'}<RemovePersonDialog user={dialog.user} isOnlyAdmin={isOnlyAdmin(dialog.user, users.value ?? [])} {onclose} />{/if}
 
 <style>
 	.person {

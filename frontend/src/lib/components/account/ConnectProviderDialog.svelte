@@ -9,8 +9,6 @@
 
 	const { provider, onclose }: { provider: string; onclose: () => void } = $props();
 
-	const MESSAGES = { ...CODE_MESSAGES, 'code-required': 'Enter your second factor too.' };
-
 	const proof = $state({ password: '', otp: '' });
 	let needsCode = $state(false);
 	let departure: OidcDeparture | null = null;
@@ -31,7 +29,7 @@
 	}
 </script>
 
-<ActionDialog title="Connect {provider}" label="Continue" messages={MESSAGES} action={begin} onclose={close}>
+<ActionDialog title="Connect {provider}" label="Continue" messages={CODE_MESSAGES} action={begin} onclose={close}>
 	<p>You sign in there next. From then on, that account alone opens your files, without your password or second factor here.</p>
 	<TextField data-first label="Your KeplerFS password" type="password" autocomplete="current-password" required bind:value={proof.password} />
 	{#if needsCode}<CodeField takesFocus bind:value={proof.otp} />{/if}

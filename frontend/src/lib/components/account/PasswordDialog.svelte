@@ -5,6 +5,7 @@
 	import { toasts } from '$lib/state/toasts.svelte';
 	import Dialog from '../Dialog.svelte';
 	import NewPassword from '../NewPassword.svelte';
+	import SignOutEffects from '../people/SignOutEffects.svelte';
 
 	const { user, onclose }: { user: string; onclose: () => void } = $props();
 	const id = $props.id();
@@ -24,6 +25,7 @@
 		<label class="field"><span>Current password</span><input data-first class="input" type="password" required autocomplete="current-password" bind:value={change.current} /></label>
 		<NewPassword {user} bind:value={change.new} />
 		<label class="choice"><input type="checkbox" bind:checked={change.sign_out_others} />Sign out my other devices and apps</label>
+		{#if change.sign_out_others}<SignOutEffects />{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 	</form>
 	{#snippet actions()}

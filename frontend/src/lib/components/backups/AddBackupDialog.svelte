@@ -30,6 +30,8 @@
 	let existingPassword = $state('');
 	let takesOver = $state(false);
 	let lacksBucket = $state(false);
+	/** A check that has passed, but found the folder on the disk of the files. */
+	let doubtfulCheck = $state.raw<BackupCheck | null>(null);
 	let passedCheck = $state.raw<BackupCheck | null>(null);
 	/** The command that allows the folder, after a check has refused it. */
 	let permission = $state.raw<{ machine: string; command: string } | null>(null);
@@ -47,13 +49,13 @@
 	async function check(createsBucket = false): Promise<void> {
 		const { machine } = place;
 		const checked = proposal;
-		permission = null;
-		lacksBucket = false;
+		clearOutcome();
 		const result = await api.backups.check(createsBucket ? { ...checked, create_bucket: true } : checked);
 		if (proposal !== checked) throw new Error('The form was changed during the check. Check again.');
 		if (result.command) permission = { machine, command: result.command };
 		else if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
 		else if (result.lacks_bucket) lacksBucket = true;
+		else if (result.is_on_data_disk) doubtfulCheck = result;
 		else passedCheck = result;
 	}
 
@@ -73,7 +75,13 @@
 	function clearOutcome(): void {
 		permission = null;
 		lacksBucket = false;
+		doubtfulCheck = null;
 		submission.error = null;
+	}
+
+	function useAnyway(): void {
+		passedCheck = doubtfulCheck;
+		doubtfulCheck = null;
 	}
 
 	const onsubmit = submission.handler(() => (passedCheck ? add() : check()));
@@ -114,6 +122,12 @@
 		<div class="grid tight" {@attach (step) => step.scrollIntoView({ block: 'nearest' })}>
 			<ErrorNotice text="The server has no bucket of this name. Check its spelling, or create it." />
 			<p><button class="button" onclick={createBucket}>Create the bucket</button></p>
+		</div>
+	{/if}
+	{#if doubtfulCheck}
+		<div class="grid tight" role="alert" {@attach (step) => step.scrollIntoView({ block: 'nearest' })}>
+			<Notice tone="warn" text="This folder is on the same disk as your files, and would be lost with them. Is the backup disk mounted?" />
+			<p><button class="button" onclick={useAnyway}>Use this folder anyway</button></p>
 		</div>
 	{/if}
 	{#if permission}

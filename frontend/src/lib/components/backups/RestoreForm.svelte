@@ -1,6 +1,7 @@
 <!-- Chooses a snapshot, what to restore from it, and where to. -->
 <script lang="ts">
 	import type { BackupSnapshotRestore, BackupSnapshots, BackupSource } from '$lib/api';
+	import { restoreDestination } from '$lib/format/backups';
 	import { bytes, plural } from '$lib/format/format';
 	import { minute } from '$lib/format/history';
 	import { trimSlashes } from '$lib/format/names';
@@ -39,9 +40,9 @@
 		if (scope === 'cluster') return {};
 		const exactPath = path === chosenPath ? path : trimSlashes(path);
 		const name = scope === 'path' ? exactPath : '';
-		const to = trimSlashes(destination);
+		const to = restoreDestination(destination);
 		// Without a path and a destination, the node would restore people and settings too.
-		return name === '' ? { to: to || '/' } : { path: name, to: to || null };
+		return name === '' ? { to: to ?? '/' } : { path: name, to };
 	}
 </script>
 
@@ -74,7 +75,7 @@
 				</div>
 			{/if}
 			{#if scope === 'cluster'}<Notice tone="info" text="In a new cluster, add all machines first." />
-			{:else}<TextField label="Restore to" placeholder="The original place" bind:value={destination} />{/if}
+			{:else}<TextField label="Restore to" placeholder="The original place" hint="End a folder with a slash." bind:value={destination} />{/if}
 			<div>
 				<label class="choice"><input type="checkbox" bind:checked={replace} />Replace files that have changed since</label>
 				<p class="hint">{replace ? 'History keeps what is replaced, unless it is off for that folder.' : 'Changed files are kept as they are now.'} Nothing is deleted.</p>

@@ -4,6 +4,7 @@
 	import { beforeNavigate } from '$app/navigation';
 	import type { BackupSnapshotRestore, Progress } from '$lib/api';
 	import { forBrowser } from '$lib/format/advice';
+	import { describeSettings } from '$lib/format/backups';
 	import { bytes, count, plural } from '$lib/format/format';
 	import { minute } from '$lib/format/history';
 	import { folder, folderHref, isFolder, visible } from '$lib/format/names';
@@ -36,7 +37,11 @@
 	const listedFiles = $derived(changes.filter(({ name }) => !isFolder(name)).length);
 	const destination = $derived(request.to ?? request.path ?? '');
 	const restoredFolder = $derived(changes.some(({ name }) => name === destination) ? folder(destination) : destination);
-	const hasWork = $derived(changes.length > 0 || preview.value?.plan?.with_settings);
+	const hasWork = $derived.by(() => {
+		const plan = preview.value?.plan;
+		// A whole restore also lets this cluster continue the backup of another one.
+		return changes.length > 0 || (plan?.with_settings && (!!plan.new_users || plan.has_new_settings || !plan.snapshot.own));
+	});
 	const size = (value: number) => bytes(value, settings.units);
 
 	const restore = submission.handler(async () => {
@@ -77,7 +82,7 @@
 			<details class="further" open>
 				<summary>Left to do</summary>
 				<ul class="grid tight break steps">
-					{#each total.to_do as step (step)}<li><NodeText text={step} /></li>{/each}
+					{#each total.to_do as step (step)}<li><NodeText text={forBrowser(step)} /></li>{/each}
 				</ul>
 			</details>
 			<p class="hint">Backups, alerts and https are also under Manage.</p>
@@ -90,7 +95,7 @@
 		{#if progress.total > 0}<p class="hint number">{size(progress.done)} of {size(progress.total)}</p>{/if}
 	{:else}
 		{@const { plan, total } = preview.value}
-		<p role="status"><strong>{plural(total.restored, 'file')} will come back{plan?.with_settings ? ', with the people and settings' : ''}.</strong></p>
+		<p role="status"><strong>{plural(total.restored, 'file')} will come back.</strong> {plan?.with_settings ? describeSettings(plan) : ''}</p>
 		<dl class="facts">
 			<dt>Snapshot</dt>
 			<dd>{minute(total.time)}</dd>

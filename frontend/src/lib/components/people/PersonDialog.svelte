@@ -1,9 +1,13 @@
 <!-- Adds a user, or changes a user's permissions. -->
 <script lang="ts">
+	import { onMount } from 'svelte';
 	import { api, type Grant, type UserInfo, type Welcome } from '$lib/api';
-	import { unitsOf } from '$lib/format/format';
+	import { plural, unitsOf } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
 	import { describeNewFolders, folderName, hasRight, rowProblem, setRight, toGrants, toRows } from '$lib/format/permissions';
+	import { endingLinks } from '$lib/format/sharing';
+	import { KeyList } from '$lib/state/keys.svelte';
+	import { listNames } from '$lib/state/questions.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -50,6 +54,14 @@
 	const sharesSome = $derived(readable.some((row) => hasRight(row, 'share')));
 	const setSharesAll = (isGiven: boolean) => readable.forEach((row) => setRight(row, 'share', isGiven));
 
+	const links = new KeyList(({ kind, user: maker, expires }) => kind === 'link' && maker === user?.name && !(expires && Date.parse(expires) < Date.now()));
+	const withHome = (grants: Grant[], shares: boolean): Grant[] => (user ? [...grants, ...grant(shares ? 'share' : 'write', user.home)] : grants);
+	const ending = $derived(endingLinks(links.items, withHome(before.grants, before.shares_home), withHome(chosenGrants(), sharesHome)));
+	onMount(() => {
+		if (user) void links.load();
+		return () => links.stop();
+	});
+
 	const onsubmit = submission.handler(async () => {
 		const permissions = { grants: chosenGrants(), shares_home: sharesHome };
 		if (user) {
@@ -93,6 +105,11 @@
 			{/if}
 			<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
 		</Details>
+		{#if ending.length > 0}
+			<p class="notice tone-warn break" role="status">
+				Saving ends {plural(ending.length, 'share link')} for good: {listNames(ending.map(({ name, grants }) => name || (grants[0]?.on ?? '')))}
+			</p>
+		{:else if links.error}<p class="error break">Their links could not be checked: {links.error}</p>{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
 	</form>
 	{#snippet help()}<GuideLink page="PEOPLE" section="add-a-person" text="Help" />{/snippet}

@@ -21,8 +21,8 @@
 	const space = $derived(live.cluster?.space);
 	const coded = $derived(schemeOf(live.health?.redundancy) !== null);
 	const recent = $derived(
-		log.lines
-			.filter((e) => !e.fine)
+		log
+			.withBursts(log.lines.filter((e) => !e.fine))
 			.slice(-7)
 			.reverse()
 	);

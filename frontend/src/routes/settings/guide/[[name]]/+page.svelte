@@ -4,7 +4,8 @@
 	import { page } from '$app/state';
 	import Logo from '$lib/components/Logo.svelte';
 	import MarkdownTree from '$lib/components/MarkdownTree.svelte';
-	import { excerpt, search, sectionsOf } from '$lib/content/guide';
+	import { sectionsOf } from '$lib/content/guide';
+	import { GuideSearch } from '$lib/content/guide-search';
 	import { plural } from '$lib/format/format';
 	import { GUIDE_HREF, guideHref } from '$lib/format/guide';
 	import type { PageProps } from './$types';
@@ -12,11 +13,11 @@
 	const { data }: PageProps = $props();
 
 	const guide = $derived(data.guide);
-	const sections = $derived(guide.pages.flatMap(sectionsOf));
+	const search = $derived(new GuideSearch(guide.pages.flatMap(sectionsOf)));
 	const name = $derived(page.params.name?.toLowerCase());
 	const shown = $derived(guide.pages.find((candidate) => candidate.name === name));
 	const query = $derived(page.url.searchParams.get('q') ?? '');
-	const results = $derived(search(sections, query));
+	const results = $derived(query ? search.find(query) : []);
 	const title = $derived(query ? 'Search' : (shown?.title ?? 'Guide'));
 
 	let typed = $state('');
@@ -43,12 +44,12 @@
 	<article class="card">
 		<h1>{title}</h1>
 		{#if query}
-			<p class="muted" role="status">{results.length > 0 ? plural(results.length, 'section') : 'Nothing found. Try fewer words.'}</p>
+			<p class="muted" role="status">{results.length > 0 ? plural(results.length, 'section') : 'Nothing found. Try other words.'}</p>
 			<ul class="grid">
-				{#each results as { href, heading, page: { title: pageTitle }, text } (href)}
+				{#each results as { href, heading, page: { title: pageTitle }, excerpt } (href)}
 					<li>
 						<h2><a {href}>{heading === pageTitle ? heading : `${pageTitle} › ${heading}`}</a></h2>
-						<p class="muted break">{excerpt(text, query)}</p>
+						<p class="muted break">{excerpt}</p>
 					</li>
 				{/each}
 			</ul>
