@@ -41,4 +41,10 @@
 			grid-template-columns: repeat(2, minmax(0, 1fr));
 		}
 	}
+	@media (max-width: 420px) {
+		a {
+			gap: 8px;
+			padding-inline: 10px;
+		}
+	}
 </style>

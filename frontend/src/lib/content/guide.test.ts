@@ -48,6 +48,11 @@ test('every message and alert that names the guide leads to a section', () => {
 	expect(brokenLinks(guide, [...mentions, ...paths])).toEqual([]);
 });
 
+test('no sentence of a screen names a flag of kepler or a file of the repository', () => {
+	const markup = sources(['frontend/src'], /\.svelte$/).replace(/<(script|style)[^]*?<\/\1>|<!--[^]*?-->/g, '');
+	expect(markup.match(/kepler[a-z ]* --[a-z]+|\w\.md\b|\b(docs|examples)\/|the source of/g)).toBeNull();
+});
+
 test('a missing page or section is found', () => {
 	const broken = [guideHref('NONE'), guideHref('THEFT', 'none')];
 	expect(brokenLinks(guide, [guideHref('THEFT'), ...broken])).toEqual(broken);

@@ -9,3 +9,8 @@ it('leaves commands, longer words and other flags alone', () => {
 	const text = 'run `kepler disk replace --force` on air--force, with --snapshots';
 	expect(forBrowser(text)).toBe(text);
 });
+
+it('has a control for each flag in the messages about backups', () => {
+	const flags = '--append-only --email --password-file --replace --snapshot --take-over --to';
+	expect(forBrowser(flags)).not.toContain('--');
+});

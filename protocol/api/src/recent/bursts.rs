@@ -113,7 +113,7 @@ fn folder_of(path: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::access::CallerId;
+    use kepler_types::access::{CallerId, KeyId, KeyKind};
 
     use super::*;
     use crate::recent::{MOST_OFTEN, Recent};
@@ -156,7 +156,9 @@ mod tests {
 
     #[test]
     fn too_many_bursts_are_merged_and_lose_no_write() {
-        let caller = |number: u64| CallerId::Key(kepler_types::access::KeyId::for_home([number as u8; _]));
+        // Each byte of an id gives five bits.
+        let id = |number: u64| std::array::from_fn(|index| (number >> (index % 2 * 5)) as u8);
+        let caller = |number: u64| CallerId::Key(KeyId::new(KeyKind::Key, id(number)));
         let bursts = bursts_of((0..250).map(|number| (number, written("a/b", false, caller(number)))));
         assert_eq!(bursts.len(), MAX_BURSTS);
         assert_eq!(bursts.iter().map(|burst| burst.saved).sum::<u64>(), 250);

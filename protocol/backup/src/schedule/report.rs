@@ -9,8 +9,7 @@ use crate::age;
 use crate::check::LOST_SNAPSHOTS;
 
 /// The warning for a folder on a file system that holds its machine's data.
-pub const ON_DATA_DISK: &str = "the folder is on the same disk as the files, and would be lost with that disk. If it should \
-    be on another disk, check that this is mounted";
+pub const ON_DATA_DISK: &str = "the folder is on the same disk as the files, and would be lost with them: check that the backup disk is mounted";
 
 /// Something that is wrong with a backup.
 #[derive(Debug)]
