@@ -234,6 +234,8 @@ test('a member finds a family photo under Recent, gets the permission to send it
 	await choose(page, 'Rename…');
 	await page.getByRole('textbox').fill('July/lake.jpg');
 	await press(page, 'Rename');
+	await see(page, 'Share links to it stop working');
+	await press(page, 'Move');
 	await row(page, 'Family/July/').waitFor();
 	await row(page, 'Family/lake.jpg').waitFor({ state: 'detached' });
 

@@ -6,6 +6,7 @@ import { ALLOW, elementsAdded, open, violations } from '../../harness/browser/br
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act, row, sha, showDetails, stored } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
+import { inspect } from '../../harness/browser/inspect.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, node;
@@ -116,7 +117,7 @@ test('what was collected does not come back, and says so', async () => {
 	await row(page, 'collected/a.bin').waitFor();
 	// Chunks that no node has any more, as after the collector's grace.
 	await page.route('**/v1/copy', (route) => {
-		const body = { ...route.request().postDataJSON(), cid: 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku' };
+		const body = { ...route.request().postDataJSON(), cid: 'bafkreifwqvs46vuze47wuimepm76irzgg5gl23b37xecsut7dwzkaucdie' };
 		return route.continue({ postData: JSON.stringify(body) });
 	});
 	await act(page, 'collected/a.bin', 'Delete');
@@ -150,6 +151,18 @@ test('a folder is deleted after a question that says how much it is, and comes b
 	await page.getByText('3 files are back').waitFor();
 	await row(page, 'clear/whole/').waitFor();
 	for (const name of ['a.txt', 'deep/b.txt', 'deep/er/c.txt']) assert.equal(String(await stored(node, `clear/whole/${name}`)), name);
+	await close(page);
+});
+
+test('the button that moves to a folder with a long name fits a phone', async () => {
+	const name = 'A folder whose name is much wider than the screen of any phone';
+	await node.put(`fit/${name}/a.txt`, 'a', 'text/plain');
+	await node.put('fit/b.txt', 'b', 'text/plain');
+	const page = await open(browser, `${node.url}/files/fit`);
+	await act(page, 'fit/b.txt', 'Move to…');
+	await page.getByRole('dialog').getByRole('button', { name }).click();
+	await page.getByRole('button', { name: `Move to ${name}` }).waitFor();
+	await inspect(page, 'move-long-name', { coveredBy: 'folders' });
 	await close(page);
 });
 

@@ -195,7 +195,7 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	await page.route('**/v1/files/dock/**', (route) => (route.request().method() === 'PUT' ? held.push(route) : route.continue()));
 	await page.getByTestId('file-input').setInputFiles(files(0));
 	await dock.getByRole('heading', { name: 'Uploading 4 files' }).waitFor();
-	await eventually('one is on its way', () => held.length > 0);
+	await eventually('three are on their way', () => held.length === 3);
 	assert.equal(await dock.getByRole('button', { name: 'Close the uploads' }).count(), 0, 'not while files are on their way');
 	await dock.getByRole('button', { name: 'Collapse the uploads' }).click();
 	assert.equal(await dock.getByRole('listitem').count(), 0);
@@ -203,7 +203,10 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	await dock.getByRole('button', { name: 'Show the uploads' }).click();
 	await dock.getByRole('button', { name: 'Cancel all' }).click();
 	for (let i = 0; i < 4; i += 1) await eventually(`${i} is cancelled`, async () => (await state(page, `dock/${i}.bin`)) === 'cancelled');
-	assert.equal((await node.json('/v1/files?prefix=dock/')).files.length, 0);
+	// The requests that were sent are too small to be stopped.
+	for (const route of held) await route.continue();
+	await dock.getByRole('heading', { name: '3 files stored', exact: true }).waitFor();
+	assert.equal((await node.json('/v1/files?prefix=dock/')).files.length, 3);
 	await dock.getByRole('button', { name: 'Close the uploads' }).click();
 	await dock.waitFor({ state: 'detached' });
 
@@ -222,7 +225,7 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	refuse = false;
 	await dock.getByRole('button', { name: 'Retry failed' }).click();
 	await dock.getByRole('heading', { name: '4 files stored', exact: true }).waitFor();
-	assert.equal((await node.json('/v1/files?prefix=dock/')).files.length, 4);
+	assert.equal((await node.json('/v1/files?prefix=dock/')).files.length, 3 + 4);
 	await page.unrouteAll({ behavior: 'wait' });
 	// Going elsewhere on the page leaves it where it is.
 	await openTab(page, 'Cluster');

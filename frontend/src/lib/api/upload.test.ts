@@ -6,7 +6,7 @@ class FakeRequest {
 	static latest: FakeRequest;
 	status = 200;
 	responseText = '"stored"';
-	upload = { onprogress: (_: { loaded: number }): void => {} };
+	upload: { onprogress?: (event: { loaded: number }) => void } = {};
 	onload = (): void => {};
 	onabort = (): void => {};
 	open(): void {}
@@ -29,7 +29,7 @@ it.each([
 	vi.stubGlobal('XMLHttpRequest', FakeRequest);
 	const cancel = new AbortController();
 	const outcome = sendBody<string>('PUT', '/v1/files/a', {}, new Blob([new Uint8Array(size)]), () => {}, cancel.signal);
-	if (loaded !== null) FakeRequest.latest.upload.onprogress({ loaded });
+	if (loaded !== null) FakeRequest.latest.upload.onprogress?.({ loaded });
 	cancel.abort();
 	FakeRequest.latest.onload();
 	expect(await outcome.catch((error: Error) => error.name)).toBe(expected);
