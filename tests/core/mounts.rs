@@ -3,6 +3,7 @@
 mod copies;
 mod requests;
 mod times;
+mod write_back;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};

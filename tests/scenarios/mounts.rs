@@ -2,5 +2,6 @@
 
 mod faults;
 mod programs;
+mod random;
 mod sizes;
 mod unfinished;

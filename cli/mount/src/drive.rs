@@ -1,8 +1,8 @@
 //! The shared state of a mount, and name lookup.
 //!
-//! Lock order: a path, a spool, the tree, the scans. The last two are never held across an `await`.
+//! Lock order: the round, a path, a spool, the feed's progress, the tree, the queue. The last three are never held across an
+//! `await`.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,15 +10,21 @@ use fuser::{Errno, FileAttr, INodeNo};
 use hashlink::LruCache;
 use kepler_local::paths::{LONGEST_PART, join};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
+use super::WriteMode;
 use super::deadline::Deadlines;
+use super::feed::Feed;
 use super::inode::{CACHE_TTL, Stat};
+use super::journal::{Journal, RecordFile};
 use super::locks::{Access, PathGuard, PathLocks};
+use super::queue::Queue;
 use super::reader::Reader;
-use super::scans::{LookupAction, Page, Scans};
-use super::store::{Store, StoreItem};
+use super::sender::RoundPages;
+use super::store::Store;
 use super::tree::{STATUS, Tree};
 use super::unfinished::UnfinishedFiles;
+use super::walks::Walks;
 
 /// The I/O size that `stat` recommends. It is large because each write is a FUSE request.
 const IO_BLOCK_BYTES: u32 = 128 << 10;
@@ -29,8 +35,16 @@ const MAX_STALE_RETRIES: usize = 1024;
 pub struct Drive {
     pub(super) store: Store,
     pub(super) reader: Arc<Reader>,
-    /// The state folder, which holds the spools.
-    pub(super) state: PathBuf,
+    /// `None` for a mount of a past time.
+    pub(super) feed: Option<Feed>,
+    pub(super) mode: WriteMode,
+    /// The state folder, which holds the spools and their records.
+    pub(super) journal: Arc<Journal>,
+    pub(super) queue: Mutex<Queue<RecordFile>>,
+    /// Notified when the queue gets a change.
+    pub(super) queued: Notify,
+    /// Held while the queue is being sent.
+    pub(super) round: tokio::sync::Mutex<RoundPages>,
     pub(super) unfinished: UnfinishedFiles,
     pub(super) deadlines: Deadlines,
     pub(super) tree: Mutex<Tree>,
@@ -38,23 +52,35 @@ pub struct Drive {
     /// Threads that got `ESTALE` and have not retried yet, with the path and the time of their last request. The path is
     /// `None` for a conflict copy, whose new name the kernel does not know.
     stale_retries: Mutex<LruCache<u32, (Option<String>, Instant)>>,
-    scans: Mutex<Scans>,
+    pub(super) walks: Mutex<Walks>,
     /// The uid and gid of all files.
     pub(super) owner: (u32, u32),
 }
 
 impl Drive {
-    pub fn new(store: Store, reader: Reader, state: PathBuf, owner: (u32, u32)) -> Self {
+    pub fn new(
+        store: Store,
+        reader: Reader,
+        journal: Arc<Journal>,
+        feed: Option<Feed>,
+        mode: WriteMode,
+        owner: (u32, u32),
+    ) -> Self {
         Self {
             store,
             deadlines: reader.deadlines.clone(),
             reader: Arc::new(reader),
-            unfinished: UnfinishedFiles::in_state(&state),
-            state,
+            unfinished: UnfinishedFiles::in_state(&journal.folder),
+            feed,
+            mode,
+            journal,
+            queue: Mutex::default(),
+            queued: Notify::new(),
+            round: None.into(),
             tree: Mutex::new(Tree::new()),
             paths: PathLocks::default(),
             stale_retries: Mutex::new(LruCache::new(MAX_STALE_RETRIES)),
-            scans: Mutex::default(),
+            walks: Mutex::default(),
             owner,
         }
     }
@@ -100,43 +126,29 @@ impl Drive {
         let retry = self.take_stale_retry(thread);
         let ([path], _guard) = self.lock_child(Access::Shared, parent, name).await?;
         let missing = if name.len() > LONGEST_PART { Errno::ENAMETOOLONG } else { Errno::ENOENT };
-        let mut ahead = None;
-        // An `open` that is retried after `ESTALE` is not revalidated, so its lookup must ask the store.
-        if retry.is_none() {
-            let tree = &mut *self.tree.lock();
-            match self.follow_scan(tree, thread, &path) {
-                Some((number, LookupAction::Confirmed(ttl))) => {
-                    return Ok((self.add_lookup(tree, number)?, ttl));
-                }
-                Some((_, LookupAction::AskAhead(names))) => ahead = Some(names),
-                Some((_, LookupAction::Ask)) | None => {}
-            }
+        if self.queue.lock().is_deleted(&path) {
+            return Err(missing);
         }
-        // Prefetch first, so that the lookup's result does not age during a slow listing.
-        if let Some(names) = ahead {
-            self.look_ahead(thread, &path, names).await;
+        let is_local = {
+            let tree = self.tree.lock();
+            tree.number(&path).is_some_and(|number| number == STATUS || tree.is_dirty(number))
+        };
+        // An `open` that is retried after `ESTALE` is not revalidated, so its lookup must ask the store.
+        if retry.is_none()
+            && !is_local
+            && let Some((cached, as_of)) = self.cached_item(thread, &path).await
+        {
+            let tree = &mut *self.tree.lock();
+            if tree.agrees_with(&path, cached.as_ref()) {
+                let number = tree.learn(&path, &cached.ok_or(missing)?);
+                return Ok((self.add_lookup(tree, number)?, CACHE_TTL.saturating_sub(as_of.elapsed())));
+            }
         }
         let found = self.refresh(&path, |tree, number| self.add_lookup(tree, number.ok_or(missing)?)).await?;
         if let Some(from) = retry {
             self.stale_retries.lock().insert(thread, (from, Instant::now()));
         }
         Ok((found, CACHE_TTL))
-    }
-
-    /// Notes a lookup in the thread's scan of its folder, if the path is that of a known file without unpublished changes.
-    fn follow_scan(&self, tree: &Tree, thread: u32, path: &str) -> Option<(u64, LookupAction)> {
-        let number = tree.number(path).filter(|number| !tree.is_dirty(*number))?;
-        let StoreItem::File(known) = tree.found(path)? else { return None };
-        Some((number, self.scans.lock().follow(thread, path, &known.etag, Instant::now())))
-    }
-
-    /// Prefetches the ETags of the `names` entries after `path`. If that fails, later lookups ask the store and report its
-    /// errors.
-    async fn look_ahead(&self, thread: u32, path: &str, names: u16) {
-        let asked = Instant::now();
-        if let Some(etags) = self.store.etags_after(path, names).await {
-            self.scans.lock().keep(thread, path, Page { asked, etags });
-        }
     }
 
     fn take_stale_retry(&self, thread: u32) -> Option<Option<String>> {

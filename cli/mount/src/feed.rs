@@ -1,27 +1,31 @@
-//! Follows the store's change feed, to update the [times of folders](super::folder_times) that other clients change.
-//!
-//! No call waits for it, and nothing else relies on it.
+//! Follows the store's change feed. It keeps the name cache current, and updates the [times of folders](super::folder_times)
+//! that other clients change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use kepler_local::paths::split;
 use kepler_protocol::api::ChangedName;
 use kepler_requests::{Client, ErrorExt as _};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Options;
 use super::drive::Drive;
 use super::folder_times::FolderTimes;
+use super::inode::CACHE_TTL;
 use super::state;
+use super::store::NameCache;
 
 /// The delay between requests, which limits their rate on a busy store.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
+
+/// After the feed has failed to confirm the name cache, calls ask the store for this long.
+const CONFIRM_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 /// How long the start and the end of a mount wait for the feed.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
@@ -69,23 +73,32 @@ impl FeedPosition {
     }
 }
 
-pub struct Feed {
-    drive: Arc<Drive>,
-    client: Client,
-    file: PathBuf,
+struct FeedProgress {
     position: FeedPosition,
     /// Whether no program has seen a time at this mount point yet.
     is_first_request: bool,
+    /// Every change that was acknowledged before this time has been applied.
+    complete_until: Option<Instant>,
+    /// When a call last waited for the feed in vain.
+    failed_at: Option<Instant>,
     saved_at: Instant,
     has_unsaved_changes: bool,
 }
 
+/// A long poll and the calls that need a confirmation share one cursor.
+pub struct Feed {
+    file: PathBuf,
+    progress: Mutex<FeedProgress>,
+    /// Held during a call's request, so that other calls can use its answer.
+    confirming: tokio::sync::Mutex<()>,
+}
+
 impl Feed {
-    /// Continues where the last mount of this folder ended, and gives `drive` its times.
-    pub fn resume(drive: Arc<Drive>, client: Client, options: &Options) -> Self {
+    /// Continues where the last mount of this folder ended. Also returns that mount's folder times.
+    pub fn resume(options: &Options) -> (Self, FolderTimes) {
         let file = options.state.join("folder-times.json");
         let saved = state::load::<SavedFeed>(&file).ok().flatten();
-        let saved = saved.filter(|saved| saved.top == drive.store.top);
+        let saved = saved.filter(|saved| saved.top == options.top);
         let is_first_request = saved.is_none() && !options.is_offline;
         let (position, times) = match saved {
             Some(SavedFeed { cursor, scope, times, .. }) => {
@@ -93,39 +106,38 @@ impl Feed {
             }
             None => (FeedPosition::default(), FolderTimes::new(SystemTime::now())),
         };
-        drive.tree.lock().set_folder_times(times);
-        Self {
-            drive,
-            client: detached(client),
-            file,
+        let progress = FeedProgress {
             position,
             is_first_request,
+            complete_until: None,
+            failed_at: None,
             saved_at: Instant::now(),
             has_unsaved_changes: false,
-        }
-    }
-
-    /// Goes on with a new login.
-    pub fn replace_client(&mut self, client: Client) {
-        self.client = detached(client);
+        };
+        (Self { file, progress: progress.into(), confirming: ().into() }, times)
     }
 
     /// Reads the changes that are waiting, if a node answers soon, and saves the times.
-    pub async fn catch_up(&mut self) {
-        let read_all = async { while self.read_page(false).await.is_ok_and(|has_more| has_more) {} };
+    pub async fn catch_up(&self, drive: &Drive, client: &Client) {
+        let read_all =
+            async { while self.read_page(drive, client, false).await.is_ok_and(|has_more| has_more) {} };
         let _ = timeout(CATCH_UP_WITHIN, read_all).await;
-        self.save();
+        self.save(drive);
     }
 
     /// Reads changes as they happen, for ever.
-    pub async fn follow(&mut self) {
+    pub async fn follow(&self, drive: &Drive, client: &Client) {
         let mut may_wait = true;
         loop {
-            let read = self.read_page(may_wait).await;
+            let read = self.read_page(drive, client, may_wait).await;
             // The node may have refused only the long poll, so retry without waiting.
             may_wait = read.is_ok();
-            if self.has_unsaved_changes && self.saved_at.elapsed() >= SAVE_EVERY {
-                self.save();
+            let must_save = {
+                let progress = self.progress.lock();
+                progress.has_unsaved_changes && progress.saved_at.elapsed() >= SAVE_EVERY
+            };
+            if must_save {
+                self.save(drive);
             }
             match read {
                 Ok(true) => {}
@@ -135,50 +147,91 @@ impl Feed {
         }
     }
 
-    /// Returns whether more changes are waiting.
-    async fn read_page(&mut self, may_wait: bool) -> Result<bool> {
-        let store = &self.drive.store;
+    /// Applies every change that was acknowledged before `since`. Returns the time until which all are applied, or `None` if no
+    /// majority has confirmed that within the last second.
+    pub async fn confirm(&self, drive: &Drive, since: Instant) -> Option<Instant> {
+        let confirmed = || {
+            self.progress.lock().complete_until.filter(|until| *until >= since && until.elapsed() < CACHE_TTL)
+        };
+        if let Some(until) = confirmed() {
+            return Some(until);
+        }
+        let _turn = self.confirming.lock().await;
+        if confirmed().is_none() && self.may_confirm() && drive.deadlines.check_online().is_ok() {
+            let client = drive.store.client.get();
+            let read_all =
+                async { while self.read_page(drive, &client, false).await.is_ok_and(|has_more| has_more) {} };
+            let _ = timeout(CACHE_TTL, read_all).await;
+            let has_failed = confirmed().is_none();
+            self.progress.lock().failed_at = has_failed.then(Instant::now);
+        }
+        confirmed()
+    }
+
+    /// False for a while after [`Self::confirm`] has failed.
+    pub fn may_confirm(&self) -> bool {
+        self.progress.lock().failed_at.is_none_or(|at| at.elapsed() >= CONFIRM_AGAIN_AFTER)
+    }
+
+    /// Returns whether more changes may be waiting.
+    async fn read_page(&self, drive: &Drive, client: &Client, may_wait: bool) -> Result<bool> {
+        let store = &drive.store;
         let asked = Instant::now();
-        let is_first_request = std::mem::take(&mut self.is_first_request);
-        let cursor = self.position.cursor.as_deref();
-        let answer = match self.client.sync_changes(&store.top, cursor, may_wait, None).await {
+        let (cursor, is_first_request) = {
+            let mut progress = self.progress.lock();
+            (progress.position.cursor.clone(), std::mem::take(&mut progress.is_first_request))
+        };
+        let answer = client.sync_changes(&store.top, cursor.as_deref(), may_wait, None).await;
+        let mut progress = self.progress.lock();
+        if progress.position.cursor != cursor {
+            // Another request has overtaken this one.
+            return Ok(!may_wait);
+        }
+        let answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
-                let gives_up = error.status() == Some(410) && self.position.note_refusal(asked);
+                let gives_up = error.status() == Some(410) && progress.position.note_refusal(asked);
                 return if gives_up { Ok(true) } else { Err(error) };
             }
         };
         let page = answer.page;
-        let continues = self.position.advance(page.cursor, answer.scope);
-        if !continues && !is_first_request {
-            self.drive.tree.lock().note_missed_changes(SystemTime::now());
+        let continues = progress.position.advance(page.cursor, answer.scope);
+        if !continues {
+            *store.names.lock() = NameCache::new(Instant::now());
         }
+        if !continues && !is_first_request {
+            drive.tree.lock().note_missed_changes(SystemTime::now());
+        }
+        store.names.lock().apply(&page.changes, Instant::now());
         let foreign = page.changes.iter().filter(|change| !store.own_changes.has(change));
         for (path, at) in changed_folders(&store.top, foreign) {
-            self.drive.tree.lock().note_foreign_change(path, at);
+            drive.tree.lock().note_foreign_change(path, at);
         }
-        if !page.more {
+        if !page.more && answer.has_majority {
             store.own_changes.forget_before(asked);
+            progress.complete_until = progress.complete_until.max(Some(asked));
         }
-        self.has_unsaved_changes |= !continues || !page.changes.is_empty();
+        progress.has_unsaved_changes |= !continues || !page.changes.is_empty();
         Ok(page.more)
     }
 
-    fn save(&mut self) {
-        let times = self.drive.tree.lock().folder_times().clone();
-        let saved = SavedFeed {
-            top: self.drive.store.top.clone(),
-            cursor: self.position.cursor.clone(),
-            scope: self.position.scope.clone(),
-            times,
+    fn save(&self, drive: &Drive) {
+        let saved = {
+            let mut progress = self.progress.lock();
+            progress.has_unsaved_changes = false;
+            progress.saved_at = Instant::now();
+            let FeedPosition { cursor, scope, .. } = &progress.position;
+            let times = drive.tree.lock().folder_times().clone();
+            SavedFeed { top: drive.store.top.clone(), cursor: cursor.clone(), scope: scope.clone(), times }
         };
-        self.has_unsaved_changes = state::save(&self.file, &saved).is_err();
-        self.saved_at = Instant::now();
+        if state::save(&self.file, &saved).is_err() {
+            self.progress.lock().has_unsaved_changes = true;
+        }
     }
 }
 
 /// A failed long poll must not make the programs' requests fail over to another node.
-fn detached(mut client: Client) -> Client {
+pub fn detached(mut client: Client) -> Client {
     client.nodes = client.nodes.detached();
     client
 }

@@ -12,7 +12,7 @@ use kepler_protocol::file_meta::{FileMeta, Time, pinned};
 
 use super::ranges::Ranges;
 use super::spool::Spool;
-use super::store::{Entry, StoreItem};
+use super::store::{Entry, StoreItem, has_same_bytes};
 
 /// How long the kernel may cache entries and attributes. Other clients' changes become visible after this time.
 pub const CACHE_TTL: Duration = Duration::from_secs(1);
@@ -72,6 +72,19 @@ impl Stat {
             .write(&mut attributes)?;
         Ok(attributes)
     }
+
+    /// The attributes that `head` gets from a change of time or mode that was made on `base`. If another client has replaced
+    /// the bytes since, the time is no longer true of them, and only a changed mode counts. `None` if nothing is left.
+    pub fn attributes_over(&self, base: Option<&Entry>, head: &Entry) -> Result<Option<Attributes>> {
+        let of = |entry: &Entry| Self::of(&StoreItem::File(Arc::clone(entry)));
+        if base.is_some_and(|base| has_same_bytes(base, head)) {
+            return self.attributes(Some(head)).map(Some);
+        }
+        if self.mode == base.map_or_else(|| Self::of(&StoreItem::Folder(None)), of).mode {
+            return Ok(None);
+        }
+        Self { mode: self.mode, ..of(head) }.attributes(Some(head)).map(Some)
+    }
 }
 
 pub struct Inode {
@@ -94,10 +107,6 @@ pub struct Inode {
     pub write_error: Errno,
     /// Its bytes have changed since it was last closed or synced.
     pub is_unflushed: bool,
-    /// The error of the last attempt to publish.
-    pub problem: Option<String>,
-    /// The path of its spool's origin, if it may have one. Reading that from the spool would wait for an upload.
-    pub copied_from: Option<String>,
     /// The unpublished changes. Publishing holds this lock, so reads and writes wait for it.
     pub spool: Arc<tokio::sync::Mutex<Option<Spool>>>,
 }
@@ -117,8 +126,6 @@ impl Inode {
             unwritten: Ranges::default(),
             write_error: Errno::EIO,
             is_unflushed: false,
-            problem: None,
-            copied_from: None,
             spool,
         }
     }

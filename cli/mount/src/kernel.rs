@@ -20,7 +20,6 @@ use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use tokio::runtime::Handle;
 
-use super::deadline;
 use super::drive::Drive;
 use super::inode::{CACHE_TTL, Stat};
 use super::interrupt::{self, NO_THREAD};
@@ -29,6 +28,7 @@ use super::opened::StatChange;
 use super::reader::SequentialRun;
 use super::replies::{self, utf8_name};
 use super::tree::STATUS;
+use super::{WriteMode, deadline};
 
 /// The maximum size of a write request and of the kernel's read-ahead.
 const MAX_IO_BYTES: u32 = 1 << 20;
@@ -50,8 +50,6 @@ pub struct Kernel {
     drive: Arc<Drive>,
     runtime: Handle,
     handles: Arc<Handles>,
-    /// Every write is published before it returns.
-    is_sync: bool,
 }
 
 #[derive(Default)]
@@ -77,8 +75,8 @@ impl Handles {
 }
 
 impl Kernel {
-    pub fn new(drive: Arc<Drive>, runtime: Handle, is_sync: bool) -> Self {
-        Self { drive, runtime, handles: Arc::default(), is_sync }
+    pub fn new(drive: Arc<Drive>, runtime: Handle) -> Self {
+        Self { drive, runtime, handles: Arc::default() }
     }
 
     /// Polls a request once on this thread, and spawns a task only if it has to wait. Most reads and writes finish at once,
@@ -238,8 +236,9 @@ impl Filesystem for Kernel {
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = utf8_name(name);
-        self.run(request.pid(), |drive| async move {
-            replies::done(reply, async { drive.delete_folder(parent.0, &name?).await }.await)
+        let thread = request.pid();
+        self.run(thread, |drive| async move {
+            replies::done(reply, async { drive.delete_folder(parent.0, &name?, thread).await }.await)
         });
     }
 
@@ -397,7 +396,7 @@ impl Filesystem for Kernel {
             return reply.error(Errno::EOPNOTSUPP);
         }
         // The kernel syncs after a write, but not after a copy.
-        let mut must_sync = self.is_sync;
+        let mut must_sync = self.drive.mode == WriteMode::Sync;
         if let Some(OpenHandle::File { writer: Some(writer), is_sync, .. }) =
             self.handles.open.lock().get_mut(&handle.0)
         {
@@ -471,11 +470,12 @@ impl Filesystem for Kernel {
             Some(OpenHandle::Folder(listing)) => Arc::clone(listing),
             _ => return reply.error(Errno::EBADF),
         };
-        self.run(request.pid(), |drive| async move {
+        let thread = request.pid();
+        self.run(thread, |drive| async move {
             let add = |FolderEntry { name, attributes, ttl, next }: FolderEntry<'_>| {
                 reply.add(attributes.ino, next, name, &ttl, &attributes, Generation(0))
             };
-            match drive.list(number.0, &mut *listing.lock().await, offset, add).await {
+            match drive.list(number.0, thread, &mut *listing.lock().await, offset, add).await {
                 Ok(()) => reply.ok(),
                 Err(error) => reply.error(error),
             }
@@ -487,9 +487,14 @@ impl Filesystem for Kernel {
         reply.ok();
     }
 
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // Namespace changes reach the store before their calls return, so there is nothing to sync.
-        reply.ok();
+    fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.run(request.pid(), |drive| async move {
+            let synced = async {
+                drive.drain().await?;
+                drive.flush(number.0).await
+            };
+            replies::done(reply, synced.await)
+        });
     }
 
     fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {

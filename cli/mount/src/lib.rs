@@ -3,8 +3,10 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `kernel`, `replies` | FUSE requests and replies |
-//! | [`drive`], `scans`, `listing`, `names`, `opened` | file system operations: lookup, readdir, create and rename, read and write |
+//! | [`drive`], `listing`, `names`, `opened` | file system operations: lookup, readdir, create and rename, read and write |
 //! | `publish`, `descriptors` | how and when local changes are written to the store |
+//! | `cached`, `walks` | which lookups and listings the name cache answers |
+//! | `deferred`, `queue`, `sender`, `journal` | changes that are published later: which, in what order, how, and their records |
 //! | `waiting`, `unfinished`, `socket` | files that could not be published, and their report for `--status` |
 //! | `tree`, `inode`, `numbers`, `locks` | the inode table, inode numbers and path locks |
 //! | `folder_times`, `feed` | when the names in a folder last changed, here or elsewhere |
@@ -18,13 +20,16 @@
 #![cfg(target_os = "linux")]
 
 mod cache;
+mod cached;
 mod deadline;
+mod deferred;
 mod descriptors;
 mod drive;
 mod feed;
 mod folder_times;
 mod inode;
 mod interrupt;
+mod journal;
 mod kernel;
 mod listing;
 mod locks;
@@ -33,11 +38,12 @@ mod names;
 mod numbers;
 mod opened;
 mod publish;
+mod queue;
 mod ranges;
 mod reader;
 mod replies;
 mod retry;
-mod scans;
+mod sender;
 mod socket;
 mod spool;
 mod state;
@@ -46,6 +52,7 @@ mod store;
 mod tree;
 mod unfinished;
 mod waiting;
+mod walks;
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
@@ -60,19 +67,20 @@ use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::Me;
 use kepler_protocol::api::endpoint::GetMe;
 use kepler_requests::Client;
-use kepler_terminal::output::complain;
+use kepler_terminal::output::{complain, count};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use self::cache::Cache;
 use self::drive::Drive;
-use self::feed::Feed;
+use self::feed::{Feed, detached};
+use self::journal::Journal;
 use self::kernel::Kernel;
 use self::login::{CurrentClient, MountLogin};
 use self::reader::Reader;
+use self::sender::Failed;
 pub use self::socket::ask as ask_status;
-use self::spool::Spool;
 pub use self::state::{folder_of, make_private};
 pub use self::status::{PendingFile, Status};
 use self::store::Store;
@@ -88,6 +96,17 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// In the state folder: the store's folder and the addresses that the pending files are for.
 const SOURCE_FILE: &str = "source.json";
 
+/// When changes are published.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum WriteMode {
+    /// Before their call returns.
+    Sync,
+    /// A file's bytes at its `close`, and times and modes shortly after their call.
+    OnClose,
+    /// In the background, or at an `fsync`.
+    WriteBack,
+}
+
 /// How a folder is mounted.
 pub struct Options {
     /// The prefix of all names in the mount: empty, or a folder with its trailing slash.
@@ -100,8 +119,7 @@ pub struct Options {
     pub allow_other: bool,
     /// Programs in it cannot be run.
     pub no_exec: bool,
-    /// Every write is published before it returns.
-    pub sync: bool,
+    pub mode: WriteMode,
     /// The user and group that own all files.
     pub owner: (u32, u32),
     /// Discard the files that the previous mount could not publish.
@@ -116,51 +134,49 @@ pub struct Options {
     pub cache_size: u64,
 }
 
-/// Serves a mount until it is unmounted or `stop` completes. Calls `mounted` once programs can use it. Returns the
-/// unpublished files that remain on this disk.
+/// Serves a mount until it is unmounted or `stop` completes, and then publishes what is left until `stop` completes again. Calls
+/// `mounted` once programs can use it. Returns the unpublished changes that remain on this disk.
 pub async fn serve(
     client: Client,
     at: &Path,
     options: Options,
     mounted: impl FnOnce(),
-    stop: impl Future<Output = ()>,
+    mut stop: impl AsyncFnMut(),
 ) -> Result<Vec<PendingFile>> {
     let _state_lock = state::lock(&options.state).await?;
-    let drive = Arc::new(open(client.clone(), &options).await?);
-    let mut login = MountLogin::new(client.clone(), &options.state);
-    if !options.is_offline {
-        // If this fails, it is repeated while the mount runs.
-        let _ = login.identify().await;
-    }
-    // A mount of a past time has no changes to follow.
-    let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options));
-    if let Some(feed) = &mut feed
-        && !options.is_offline
-    {
-        feed.catch_up().await;
-    }
     // Each file being written needs a descriptor for its spool. If the limit cannot be raised, programs may get `EMFILE`.
     let limit = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit });
+    let drive = Arc::new(open(client.clone(), &options).await?);
+    let mut login = MountLogin::new(client.clone(), &options.state);
+    let mut feed_client = detached(client);
+    if !options.is_offline {
+        // If this fails, it is repeated while the mount runs.
+        let _ = login.identify().await;
+        catch_up(&drive, &feed_client).await;
+    }
     // Several threads, so that a request that hashes for a long time does not block the others.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
-    let following = follow(&drive, &mut login, feed.as_mut());
-    let ended = run(&drive, runtime.handle(), at, &options, following, mounted, stop).await;
-    if !options.read_only {
-        // The cluster may be back since the last probe.
-        drive.deadlines.note_answer();
-        let last = Arc::clone(&drive);
-        let _ = tokio::time::timeout(
-            SHUTDOWN_TIMEOUT,
-            runtime.spawn(async move { last.publish_waiting(true).await }),
-        )
-        .await;
-    }
+    // Without it `--status` reads the status file.
+    let listener = socket::listen(&options.state).ok();
+    let serving = async {
+        let following = follow(&drive, &mut login, &mut feed_client);
+        let ended = run(&drive, runtime.handle(), at, &options, following, mounted, stop()).await;
+        if !options.read_only {
+            tokio::select! {
+                _ = runtime.spawn(publish_rest(Arc::clone(&drive))) => {}
+                () = stop() => {}
+            }
+        }
+        ended
+    };
+    let ended = tokio::select! {
+        ended = serving => ended,
+        () = socket::serve(listener, &drive) => Ok(()),
+    };
     // Otherwise the next mount would mistake this one's last changes for those of other clients.
-    if let Some(feed) = &mut feed {
-        feed.catch_up().await;
-    }
+    catch_up(&drive, &feed_client).await;
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, drive.reader.finish_caching()).await;
     // Cancels the remaining uploads, which releases their spool locks.
     runtime.shutdown_background();
@@ -168,10 +184,42 @@ pub async fn serve(
     ended.map(|()| left)
 }
 
-/// Builds the drive and recovers the previous mount's unpublished files.
+async fn catch_up(drive: &Drive, client: &Client) {
+    if let Some(feed) = &drive.feed {
+        feed.catch_up(drive, client).await;
+    }
+}
+
+/// Publishes what is left after the unmount. The queue is sent for as long as the cluster answers.
+async fn publish_rest(drive: Arc<Drive>) {
+    // The cluster may be back since the last probe.
+    drive.deadlines.note_answer();
+    if drive.queue.lock().has_ordered(u64::MAX) {
+        let changes = count(drive.status().waiting.len() as u64, "change");
+        complain(&format!("kepler: uploading {changes}; after Ctrl-C, the next mount here finishes them"));
+    }
+    let until_silence = async {
+        for attempt in (0..=u8::MAX).cycle() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            if tokio::time::timeout(RETRY_INTERVAL, drive.store.answers(attempt)).await != Ok(true) {
+                break;
+            }
+        }
+    };
+    let send_queue = async {
+        tokio::select! {
+            _ = drive.deadlines.background(drive.drain()) => {}
+            () = until_silence => {}
+        }
+    };
+    let _ = tokio::join!(send_queue, tokio::time::timeout(SHUTDOWN_TIMEOUT, drive.publish_waiting(true)));
+}
+
+/// Builds the drive and recovers the previous mount's unpublished changes.
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
-    let reads_by_cid = may_read_by_cid(&client, options).await?;
+    let caller = caller_of(&client, options).await?;
+    let reads_by_cid = caller.as_ref().is_some_and(|caller| caller.may_all(Right::Read, ""));
     let client = client.with_watchdog()?;
     let file = state.join(SOURCE_FILE);
     let nodes = client.nodes.to_string();
@@ -181,37 +229,43 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
             || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
     {
         ensure!(
-            options.discard || Spool::load_persisted(state)?.is_empty(),
+            options.discard || left_in(state)?.iter().all(|left| left.local_file.is_some()),
             "this mount point has pending files for /{folder} at {before}: mount that folder here \
              again as it is now, or add --discard"
         );
     }
     make_private(cache)?;
+    // A mount of a past time has no changes to follow.
+    let (feed, times) = client.as_of.is_none().then(|| Feed::resume(options)).unzip();
     let client = CurrentClient::new(client);
     let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), reads_by_cid);
-    let store = Store::new(client, top.clone(), state, options.read_only)?;
-    let drive = Drive::new(store, reader, state.clone(), options.owner);
-    drive.recover_spools(options.discard)?;
+    let store = Store::new(client, top.clone(), caller, state, options.read_only)?;
+    let drive = Drive::new(store, reader, Journal::open(state)?, feed, options.mode, options.owner);
+    if let Some(times) = times {
+        drive.tree.lock().set_folder_times(times);
+    }
+    drive.recover(options.discard)?;
     save_source(&drive)?;
     Ok(drive)
 }
 
 fn save_source(drive: &Drive) -> Result<()> {
-    let file = drive.state.join(SOURCE_FILE);
+    let file = drive.journal.folder.join(SOURCE_FILE);
     let source = (&drive.store.top, drive.store.client.get().nodes.to_string());
     state::save(&file, &source).with_context(|| format!("write {}", file.display()))
 }
 
-/// Whether the key may request chunks by CID. An offline mount uses the result that the previous mount saved.
-async fn may_read_by_cid(client: &Client, options: &Options) -> Result<bool> {
-    let file = options.state.join("names-chunks.json");
+/// The key's permissions. An offline mount uses those that the previous mount saved.
+async fn caller_of(client: &Client, options: &Options) -> Result<Option<Caller>> {
+    let file = options.state.join("permissions.json");
+    let caller = |(id, grants, knows_cluster)| Caller { id, grants, knows_cluster };
     if options.is_offline {
-        return Ok(state::load(&file)?.unwrap_or(false));
+        return Ok(state::load(&file)?.map(caller));
     }
     let Me { id, grants, knows_cluster, .. } = client.call(GetMe).send().await?;
-    let may = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
-    state::save(&file, &may).with_context(|| format!("write {}", file.display()))?;
-    Ok(may)
+    let permissions = (id, grants, knows_cluster);
+    state::save(&file, &permissions).with_context(|| format!("write {}", file.display()))?;
+    Ok(Some(caller(permissions)))
 }
 
 async fn run(
@@ -234,12 +288,10 @@ async fn run(
         MountOption::NoSuid,
         if options.read_only { MountOption::RO } else { MountOption::RW },
         if options.no_exec { MountOption::NoExec } else { MountOption::Exec },
-        if options.sync { MountOption::Sync } else { MountOption::Async },
+        if options.mode == WriteMode::Sync { MountOption::Sync } else { MountOption::Async },
     ];
-    // Without it `--status` reads the status file.
-    let listener = socket::listen(&options.state).ok();
-    let session = Session::new(Kernel::new(Arc::clone(drive), runtime.clone(), options.sync), at, &config)
-        .with_context(|| {
+    let session =
+        Session::new(Kernel::new(Arc::clone(drive), runtime.clone()), at, &config).with_context(|| {
             format!(
                 "mount at {}: check that it is an empty folder that you own, and that the package \
                  fuse3 is installed",
@@ -256,22 +308,24 @@ async fn run(
         probed.deadlines.probe_while_offline(|attempt| probed.store.answers(attempt)).await
     });
     if !options.read_only {
+        let sending = Arc::clone(drive);
+        runtime.spawn(async move { sending.send_continuously().await });
         runtime.spawn(retry_and_sweep(Arc::clone(drive)));
+        runtime.spawn(checkpoint_waiting(Arc::clone(drive)));
     }
     tokio::select! {
         ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
         () = stop => unmount_own(at, device).await,
-        () = socket::serve(listener, drive) => Ok(()),
         () = following => Ok(()),
     }
 }
 
 /// Follows the feed, and takes up new logins. Never returns.
-async fn follow(drive: &Drive, login: &mut MountLogin, mut feed: Option<&mut Feed>) {
+async fn follow(drive: &Drive, login: &mut MountLogin, feed_client: &mut Client) {
     loop {
         let client = tokio::select! {
             client = login.renewed() => client,
-            () = follow_feed(feed.as_deref_mut()) => return,
+            () = follow_feed(drive, feed_client) => return,
         };
         let taken_up = client.with_watchdog().and_then(|watched| {
             drive.store.client.replace(watched);
@@ -281,23 +335,26 @@ async fn follow(drive: &Drive, login: &mut MountLogin, mut feed: Option<&mut Fee
             Ok(()) => complain("kepler: continuing with the new login"),
             Err(error) => complain(&format!("kepler: warning: take up the new login: {error:#}")),
         }
-        if let Some(feed) = &mut feed {
-            feed.replace_client(client);
-        }
+        *feed_client = detached(client);
     }
 }
 
 /// Never returns.
-async fn follow_feed(feed: Option<&mut Feed>) {
-    match feed {
-        Some(feed) => feed.follow().await,
+async fn follow_feed(drive: &Drive, client: &Client) {
+    match &drive.feed {
+        Some(feed) => feed.follow(drive, client).await,
         None => std::future::pending().await,
     }
 }
 
 /// Periodically retries unpublished files and deletes strays.
 async fn retry_and_sweep(drive: Arc<Drive>) {
+    let mut upto = drive.queue.lock().last();
     loop {
+        if drive.queue.lock().has_any(upto) {
+            drive.send_in_background(upto, Failed::Retry).await;
+        }
+        upto = drive.queue.lock().last();
         // Offline, each attempt would only rewrite the files' records.
         if drive.deadlines.check_online().is_ok() {
             drive.publish_waiting(false).await;
@@ -305,6 +362,19 @@ async fn retry_and_sweep(drive: Arc<Drive>) {
             let _ = drive.deadlines.background(drive.store.sweep()).await;
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Makes the queue survive a power cut whenever a change has been in it for a while.
+async fn checkpoint_waiting(drive: Arc<Drive>) {
+    loop {
+        let upto = drive.queue.lock().last();
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        if drive.queue.lock().has_any(upto) {
+            let journal = Arc::clone(&drive.journal);
+            // After a failure, a power cut turns the files into unfinished ones.
+            let _ = tokio::task::spawn_blocking(move || journal.checkpoint()).await;
+        }
     }
 }
 

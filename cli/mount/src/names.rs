@@ -1,5 +1,7 @@
 //! Namespace operations: create, rename and delete. Except for a non-exclusive create, each reaches the store before it
-//! returns.
+//! returns, unless it is [deferred](super::deferred).
+
+use std::sync::Arc;
 
 use fuser::{Errno, FileAttr, FileType};
 use kepler_local::paths::split;
@@ -7,9 +9,10 @@ use kepler_protocol::file_meta::{FileMeta, Kind};
 
 use super::drive::Drive;
 use super::inode::Stat;
-use super::locks::Access;
+use super::locks::{Access, PathGuard};
 use super::opened::StatChange;
 use super::publish::PublishTrigger;
+use super::queue::WriteOrder;
 use super::retry::errno;
 use super::store::{Entry, StoreItem};
 use super::tree::{ROOT, STATUS_NAME};
@@ -25,21 +28,16 @@ impl Drive {
         exclusive: bool,
     ) -> Result<FileAttr, Errno> {
         let stat = Stat::new(FileType::RegularFile, mode);
-        let made = if exclusive {
+        let is_published = exclusive && !self.writes_back(&self.child(parent, name)?);
+        let made = if is_published {
             self.make(parent, name, stat, None).await?
         } else {
-            let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
-            self.store.name(&path)?;
-            let spool = self.new_spool(0)?;
-            let made = self.add_inode(parent, &path, None, stat)?;
-            *self.spool(made.ino.0).await? = Some(spool);
-            self.tree.lock().mark_dirty(made.ino.0);
-            made
+            self.make_here(parent, name, stat).await?
         };
         let mut tree = self.tree.lock();
         let inode = tree.get(made.ino.0)?;
         inode.writers += 1;
-        inode.is_unflushed = !exclusive;
+        inode.is_unflushed = !is_published;
         Ok(made)
     }
 
@@ -51,17 +49,58 @@ impl Drive {
         mut stat: Stat,
         target: Option<&[u8]>,
     ) -> Result<FileAttr, Errno> {
-        let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
+        if stat.kind == FileType::Directory && self.writes_back(&self.child(parent, name)?) {
+            return self.make_here(parent, name, stat).await;
+        }
+        let ([path], _guard) = self.lock_after_deletions(|| Ok([self.child(parent, name)?])).await?;
         let mut attributes = stat.attributes(None).map_err(errno)?;
         if let Some(target) = target {
             let link = FileMeta { kind: Kind::Link(target.to_vec()), ..FileMeta::default() };
             link.write(&mut attributes).map_err(|_| Errno::ENAMETOOLONG)?;
             stat.size = target.len() as u64;
         }
-        let name =
-            if stat.kind == FileType::Directory { self.store.folder(&path) } else { self.store.name(&path) }?;
+        let name = self.store.name_of(&path, stat.kind)?;
         let written = self.store.write_empty(name, None, attributes).await.map_err(errno)?;
         self.add_inode(parent, &path, Some(written), stat)
+    }
+
+    /// Creates a file or a folder without a request. A folder is queued.
+    async fn make_here(&self, parent: u64, name: &str, stat: Stat) -> Result<FileAttr, Errno> {
+        self.wait_for_room().await?;
+        let ([path], _guard) = self.lock_after_deletions(|| Ok([self.child(parent, name)?])).await?;
+        self.store.name_of(&path, stat.kind)?;
+        let spool = self.new_spool(0)?;
+        let made = self.add_inode(parent, &path, None, stat)?;
+        let mut slot = self.spool(made.ino.0).await?;
+        self.tree.lock().mark_dirty(made.ino.0);
+        let spool = slot.insert(spool);
+        if stat.kind == FileType::Directory {
+            self.enqueue(made.ino.0, spool, WriteOrder::Plain)?;
+        }
+        Ok(made)
+    }
+
+    /// Locks paths exclusively, once no deletion is queued at or below them. Writing over a deleted name instead would keep its
+    /// links and members.
+    async fn lock_after_deletions<const N: usize>(
+        &self,
+        resolve: impl Fn() -> Result<[String; N], Errno>,
+    ) -> Result<([String; N], PathGuard<'_>), Errno> {
+        let is_clear = |path: &String| {
+            let queue = self.queue.lock();
+            !queue.is_deleted(path) && !queue.has_deletions_in(&format!("{path}/"))
+        };
+        loop {
+            let (paths, guard) = self.paths.lock(Access::Exclusive, &resolve).await?;
+            if paths.iter().all(is_clear) {
+                return Ok((paths, guard));
+            }
+            drop(guard);
+            let drained = self.drain().await;
+            if !paths.iter().all(is_clear) {
+                drained?;
+            }
+        }
     }
 
     fn add_inode(&self, parent: u64, path: &str, base: Option<Entry>, stat: Stat) -> Result<FileAttr, Errno> {
@@ -78,30 +117,61 @@ impl Drive {
 
     /// Deletes a file. Open descriptors remain usable.
     pub async fn delete(&self, parent: u64, name: &str) -> Result<(), Errno> {
+        self.wait_to_delete(parent, name).await?;
         let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
         self.prepare_removal(parent, &path).await?;
         self.detach_copies(&path).await.map_err(errno)?;
-        let (number, base) = {
+        let (number, mut stored) = {
             let tree = self.tree.lock();
             (tree.number(&path), tree.base(&path))
         };
         // `None` without a spool.
-        let is_unsent = match number {
-            Some(number) => self.spool(number).await?.as_ref().map(|spool| spool.attempts.are_refused()),
-            None => None,
-        };
-        let is_only_here = base.is_none() && is_unsent == Some(true);
+        let mut is_unsent = None;
+        if let Some(number) = number
+            && let Some(spool) = &*self.spool(number).await?
+        {
+            is_unsent = Some(spool.attempts.are_refused());
+            stored = stored.or_else(|| spool.replaces.clone());
+        }
+        if self.writes_back(&path) && number.is_some() {
+            // An attempt that got no answer is deleted as a stray.
+            self.remove(parent, &path).await?;
+            return Ok(stored.map_or(Ok(()), |stored| self.enqueue_deletion(path, Some(stored)))?);
+        }
+        let is_only_here = stored.is_none() && is_unsent == Some(true);
         let was_there =
-            is_only_here || self.store.delete(&self.store.name(&path)?, base).await.map_err(errno)?;
+            is_only_here || self.store.delete(&self.store.name(&path)?, stored).await.map_err(errno)?;
         self.remove(parent, &path).await?;
         if was_there || is_unsent.is_some() { Ok(()) } else { Err(Errno::ENOENT) }
     }
 
-    pub async fn delete_folder(&self, parent: u64, name: &str) -> Result<(), Errno> {
+    pub async fn delete_folder(&self, parent: u64, name: &str, thread: u32) -> Result<(), Errno> {
+        if !self.writes_back(&self.child(parent, name)?) {
+            let ([path], _guard) = self.lock_after_deletions(|| Ok([self.child(parent, name)?])).await?;
+            self.prepare_removal(parent, &path).await?;
+            self.clear_folder(&path).await?;
+            return self.remove(parent, &path).await;
+        }
+        self.wait_to_delete(parent, name).await?;
         let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
         self.prepare_removal(parent, &path).await?;
-        self.clear_folder(&path).await?;
-        self.remove(parent, &path).await
+        let marker = self.marker_if_empty(&path, Some(thread)).await?;
+        self.remove(parent, &path).await?;
+        let key = format!("{path}/");
+        if marker.is_some() || self.queue.lock().has_deletions_in(&key) {
+            self.enqueue_deletion(key, marker)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the queue has room for a deletion, if this one will be queued.
+    async fn wait_to_delete(&self, parent: u64, name: &str) -> Result<(), Errno> {
+        let path = self.child(parent, name)?;
+        let number = self.tree.lock().number(&path);
+        match number {
+            Some(number) if self.writes_back(&path) => self.wait_for_room_unless_queued(number).await,
+            _ => Ok(()),
+        }
     }
 
     /// Prepares to remove `path` from its folder. A folder without a marker gets one, or it would vanish with its last
@@ -110,7 +180,11 @@ impl Drive {
         if path == STATUS_NAME {
             return Err(Errno::EPERM);
         }
-        if parent != ROOT && self.tree.lock().get(parent)?.base.is_none() {
+        let lacks_marker = {
+            let mut tree = self.tree.lock();
+            parent != ROOT && !tree.is_dirty(parent) && tree.get(parent)?.base.is_none()
+        };
+        if lacks_marker {
             let change = StatChange { mtime: Some(std::time::SystemTime::now()), ..StatChange::default() };
             // Errors are ignored: another client may have written the marker first, and a full store must still allow
             // deletes.
@@ -126,8 +200,9 @@ impl Drive {
             && let Ok(mut slot) = self.spool(number).await
             && let Some(spool) = &mut *slot
         {
-            self.store.abandon(&self.store.name(path)?, &mut spool.attempts);
+            self.store.abandon(&self.store.name_of(path, self.stat(number)?.kind)?, &mut spool.attempts);
             spool.unpersist()?;
+            self.queue.lock().discard(number);
         }
         let mut tree = self.tree.lock();
         tree.remove(path);
@@ -136,53 +211,123 @@ impl Drive {
 
     /// Deletes a folder's marker, or fails with `ENOTEMPTY`.
     async fn clear_folder(&self, path: &str) -> Result<(), Errno> {
-        let folder = self.store.folder(path)?;
-        let mut page = self.store.list(path, None).await?;
-        let is_used = !page.prefixes.is_empty() || page.files.iter().any(|entry| entry.name != folder);
-        if is_used || !self.tree.lock().waiting_within(path).is_empty() {
-            return Err(Errno::ENOTEMPTY);
-        }
-        if let Some(marker) = page.files.pop() {
-            self.store.delete(&folder, Some(marker.into())).await.map_err(errno)?;
+        if let Some(marker) = self.marker_if_empty(path, None).await? {
+            self.store.delete(&self.store.folder(path)?, Some(marker)).await.map_err(errno)?;
         }
         Ok(())
+    }
+
+    /// A folder's marker, or `ENOTEMPTY`. Names that wait to be deleted do not count. With a `thread`, the name cache may answer.
+    async fn marker_if_empty(&self, path: &str, thread: Option<u32>) -> Result<Option<Entry>, Errno> {
+        let folder = self.store.folder(path)?;
+        if self.tree.lock().waiting(&format!("{path}/")).next().is_some() {
+            return Err(Errno::ENOTEMPTY);
+        }
+        let mut marker = None;
+        let mut after = None;
+        loop {
+            let page = match thread {
+                Some(thread) => self.folder_page(thread, path, after.as_deref()).await?.0,
+                None => self.store.list(path, after.as_deref()).await?,
+            };
+            let files = page.files.iter().map(|entry| entry.name.as_str());
+            let mut names = files.chain(page.folders.iter().map(|(prefix, _)| prefix.as_str()));
+            let is_deleted =
+                |name: &str| self.queue.lock().deletions().contains_key(&name[self.store.top.len()..]);
+            if names.any(|name| name != folder.as_str() && !is_deleted(name)) {
+                return Err(Errno::ENOTEMPTY);
+            }
+            marker = marker.or_else(|| page.files.iter().find(|entry| entry.name == folder).map(Arc::clone));
+            after = page.next;
+            if after.is_none() {
+                return Ok(marker);
+            }
+        }
     }
 
     /// `old` and `new` are each a parent inode and a name. Without `replace`, an existing target gives `EEXIST`.
     pub async fn rename(&self, old: (u64, &str), new: (u64, &str), replace: bool) -> Result<(), Errno> {
         let both = || Ok([self.child(old.0, old.1)?, self.child(new.0, new.1)?]);
-        let ([from, to], _guard) = self.paths.lock(Access::Exclusive, both).await?;
-        if to == STATUS_NAME {
-            return Err(Errno::EPERM);
-        }
-        self.prepare_removal(old.0, &from).await?;
-        let number = self.tree.lock().number(&from).ok_or(Errno::ESTALE)?;
-        // Publish pending writes first, so that they move to the new name.
+        let mut is_drained = false;
+        let (number, _guard) = loop {
+            let ([from, to], guard) = self.lock_after_deletions(both).await?;
+            if to == STATUS_NAME {
+                return Err(Errno::EPERM);
+            }
+            self.prepare_removal(old.0, &from).await?;
+            let number = self.tree.lock().number(&from).ok_or(Errno::ESTALE)?;
+            if self.rename_unsent(&from, &to, replace).await? {
+                self.tree.lock().touch_folder(new.0)?;
+                break (number, guard);
+            }
+            // The times and modes in a folder are sent sooner in pages.
+            let is_folder = self.stat(number)?.kind == FileType::Directory;
+            if is_drained || !is_folder && !self.queue.lock().has_ordered(u64::MAX) {
+                self.rename_stored(number, (new.0, &to), replace).await?;
+                break (number, guard);
+            }
+            drop(guard);
+            self.drain().await?;
+            is_drained = true;
+        };
+        let mut tree = self.tree.lock();
+        tree.get(number)?.stat.ctime = std::time::SystemTime::now();
+        tree.touch_folder(old.0)
+    }
+
+    /// Renames an inode in the store, to the path `to` in the folder `parent`. The caller has locked both paths.
+    async fn rename_stored(
+        &self,
+        number: u64,
+        (parent, to): (u64, &str),
+        replace: bool,
+    ) -> Result<(), Errno> {
+        let is_folder = self.stat(number)?.kind == FileType::Directory;
+        let carries_attributes = match &*self.spool(number).await? {
+            Some(spool) => !is_folder && !self.has_content(number, spool) && spool.attempts.are_refused(),
+            None => false,
+        };
+        // Publish other pending writes first, so that they move to the new name.
+        let from = self.path(number)?;
         let waiting = self.tree.lock().waiting_within(&from);
-        for number in waiting {
-            self.publish(number, PublishTrigger::Now).await?;
+        for waiting in waiting.into_iter().filter(|waiting| *waiting != number || !carries_attributes) {
+            self.publish(waiting, PublishTrigger::Now, None).await?;
         }
         // It may have become a conflict copy.
         let from = self.path(number)?;
         self.detach_copies(&from).await.map_err(errno)?;
-        self.detach_copies(&to).await.map_err(errno)?;
-        let arrived = if self.stat(number)?.kind == FileType::Directory {
-            self.rename_folder(&from, &to, replace).await?;
+        self.detach_copies(to).await.map_err(errno)?;
+        let arrived = if is_folder {
+            self.rename_folder(&from, to, replace).await?;
             None
         } else {
-            let known = [&from, &to].map(|path| self.tree.lock().base(path));
-            let from = self.store.name(&from)?;
-            let to = self.store.name(&to)?;
-            Some(StoreItem::File(self.store.rename(&from, &to, replace, known).await.map_err(errno)?))
+            Some(StoreItem::File(self.rename_file(number, &from, to, replace).await?))
         };
-        self.remove(new.0, &to).await?;
+        self.remove(parent, to).await?;
         let mut tree = self.tree.lock();
-        tree.rename(&from, &to);
+        tree.rename(&from, to);
         if arrived.is_some() {
-            tree.confirm(&to, arrived.as_ref());
+            tree.confirm(to, arrived.as_ref());
         }
-        tree.get(number)?.stat.ctime = std::time::SystemTime::now();
-        tree.touch_folder(old.0)
+        Ok(())
+    }
+
+    /// Moves a file or a link. A deferred time or mode shares that write.
+    async fn rename_file(&self, number: u64, from: &str, to: &str, replace: bool) -> Result<Entry, Errno> {
+        let mut slot = self.spool(number).await?;
+        let has_attributes = slot.as_ref().is_some_and(|spool| !self.has_content(number, spool));
+        let stat = self.tree.lock().get(number)?.stat;
+        let known = [from, to].map(|path| self.tree.lock().base(path));
+        let base = known[0].clone();
+        let describe =
+            |head: &Entry| if has_attributes { stat.attributes_over(base.as_ref(), head) } else { Ok(None) };
+        let from = self.store.name(from)?;
+        let to = self.store.name(to)?;
+        let arrived = self.store.rename(&from, &to, replace, known, describe).await.map_err(errno)?;
+        if has_attributes {
+            self.clear_spool(number, &mut slot)?;
+        }
+        Ok(arrived)
     }
 
     async fn rename_folder(&self, from: &str, to: &str, replace: bool) -> Result<(), Errno> {

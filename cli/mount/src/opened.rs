@@ -10,10 +10,12 @@ use bytes::Bytes;
 use fuser::{Errno, FileAttr, FileType};
 use tokio::sync::OwnedMutexGuard;
 
+use super::WriteMode;
 use super::descriptors::is_open_for_writing;
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
 use super::interrupt::interruptible;
+use super::publish::PublishTrigger;
 use super::reader::ReadPattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{Part, Spool};
@@ -54,8 +56,19 @@ impl Drive {
     }
 
     pub(super) fn new_spool(&self, size: u64) -> Result<Spool, Errno> {
-        let failed = self.tree.lock().waiting().filter(|(.., inode)| inode.problem.is_some()).count();
-        if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.state, size)?) }
+        let failed = self.tree.lock().failures();
+        if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.journal, size)) }
+    }
+
+    /// Publishes a deferred time or mode before the file's bytes are used, because a dirty inode is not revalidated.
+    async fn publish_attributes(&self, number: u64) {
+        if !self.store.is_read_only
+            && self.queue.lock().write(number).is_some_and(|write| !write.is_ordered())
+            && let Ok(_guard) = self.lock_path(number).await
+        {
+            // A failure is listed in the status.
+            let _ = self.publish(number, PublishTrigger::Finished, None).await;
+        }
     }
 
     /// Opens a file after revalidating it. Returns whether the kernel may keep its cached pages.
@@ -63,10 +76,10 @@ impl Drive {
     /// # Errors
     /// As [`Drive::revalidate`].
     pub async fn open(&self, number: u64, thread: u32, writes: bool) -> Result<bool, Errno> {
-        let base = self.tree.lock().get(number)?.base.clone();
-        if let Some(base) = base.filter(|_| !writes) {
-            self.reader.prefetch_if_small(&base);
+        if writes {
+            self.wait_for_room_unless_queued(number).await?;
         }
+        self.publish_attributes(number).await;
         self.revalidate(number, thread).await?;
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
@@ -83,11 +96,11 @@ impl Drive {
         pattern: ReadPattern,
     ) -> Result<Bytes, Errno> {
         let (parts, base) = {
-            let spool = interruptible(self.spool(number)).await??;
+            let mut spool = interruptible(self.spool(number)).await??;
             let (size, base) =
                 self.tree.lock().get(number).map(|inode| (inode.stat.size, inode.base.clone()))?;
             let range = offset.min(size)..offset.saturating_add(length.into()).min(size);
-            match &*spool {
+            match &mut *spool {
                 Some(spool) => (spool.parts(range)?, spool.origin.clone().or(base)),
                 None => (vec![Part::InBase(range)], base),
             }
@@ -149,9 +162,7 @@ impl Drive {
                 return Err(rustix::io::Errno::OPNOTSUPP.into());
             }
             spool.append_from(origin, range.clone())?;
-            if let Ok(inode) = tree.get(to) {
-                inode.copied_from = Some(path);
-            }
+            tree.note_copy(to, path);
             Ok(())
         };
         let note = |inode: &mut Inode| inode.note_written(range.clone());
@@ -190,6 +201,7 @@ impl Drive {
             }
         };
         self.tree.lock().mark_dirty(number);
+        spool.is_recorded = false;
         bytes(spool)?;
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
@@ -215,7 +227,19 @@ impl Drive {
         {
             return Ok(());
         }
-        self.flush(number).await
+        if self.mode == WriteMode::WriteBack {
+            self.defer_or_flush(number).await
+        } else {
+            self.flush(number).await
+        }
+    }
+
+    async fn defer_or_flush(&self, number: u64) -> Result<(), Errno> {
+        if !self.end_writing(number)? || self.defer(number).await? {
+            Ok(())
+        } else {
+            self.flush(number).await
+        }
     }
 
     /// The last descriptor of a file that was opened for writing is gone.
@@ -227,12 +251,20 @@ impl Drive {
         if left.is_ok_and(|left| left == 0) {
             self.withdraw_failed(number).await;
             // Changes made through `mmap` arrive only now.
-            self.publish_finished(number).await;
+            let is_whole = {
+                let mut tree = self.tree.lock();
+                tree.is_dirty(number) && tree.get(number).is_ok_and(|inode| inode.failed_write().is_none())
+            };
+            let is_deferred =
+                is_whole && self.mode == WriteMode::WriteBack && self.defer(number).await == Ok(true);
+            if !is_deferred {
+                self.publish_finished(number).await;
+            }
         }
     }
 
     /// Changes size, permissions or times. If the file is open for writing, the change is published together with its
-    /// writes. `by_name` is the calling thread, unless the request came with a file handle.
+    /// writes. Otherwise a time or a mode is deferred. `by_name` is the calling thread, unless the request came with a file handle.
     ///
     /// # Errors
     /// As [`Drive::revalidate`] and [`Drive::flush`].
@@ -243,6 +275,7 @@ impl Drive {
         by_name: Option<u32>,
     ) -> Result<FileAttr, Errno> {
         let writers = || self.tree.lock().get(number).map(|inode| inode.writers);
+        let is_deferred = self.path(number).is_ok_and(|path| self.defers_attributes(&path));
         match self.stat(number)?.kind {
             _ if number == STATUS => return Err(Errno::EPERM),
             // These changes stay local: the mount's root has no marker of its own, and the store has no access times.
@@ -250,7 +283,16 @@ impl Drive {
                 change.apply(&mut self.tree.lock().get(number)?.stat)
             }
             FileType::RegularFile => {
-                if let (Some(thread), 0) = (by_name, writers()?) {
+                self.wait_for_room_unless_queued(number).await?;
+                if change.size.is_some() {
+                    self.publish_attributes(number).await;
+                }
+                // A mode applies to whichever version the file has when it is sent. A size or a time is true of only one.
+                let is_listed =
+                    self.path(number).is_ok_and(|path| self.tree.lock().number(&path) == Some(number));
+                let needs_head =
+                    change.size.is_some() || change.mtime.is_some() || !is_deferred || !is_listed;
+                if let (Some(thread), 0, true) = (by_name, writers()?, needs_head) {
                     self.revalidate(number, thread).await?;
                 }
                 let resize = |spool: &mut Spool| spool.resize(change.size.unwrap_or(spool.size()));
@@ -266,8 +308,13 @@ impl Drive {
                     self.unfinished.replace(&path);
                 }
                 if writers()? == 0 {
-                    self.flush(number).await?;
+                    self.defer_or_flush(number).await?;
                 }
+            }
+            _ if is_deferred => {
+                self.wait_for_room_unless_queued(number).await?;
+                self.edit(number, |_| Ok(()), |inode| change.apply(&mut inode.stat)).await?;
+                self.defer_or_flush(number).await?;
             }
             _ => self.change_empty(number, change).await?,
         }
@@ -289,8 +336,7 @@ impl Drive {
     ) -> Result<(), Errno> {
         let (mut stat, base) = self.tree.lock().get(number).map(|inode| (inode.stat, inode.base.clone()))?;
         change.apply(&mut stat);
-        let name =
-            if stat.kind == FileType::Directory { self.store.folder(path) } else { self.store.name(path) }?;
+        let name = self.store.name_of(path, stat.kind)?;
         let attributes = stat.attributes(base.as_ref()).map_err(errno)?;
         let written = self.store.write_empty(name, base, attributes).await;
         let written =
@@ -312,6 +358,7 @@ mod tests {
 
     use super::*;
     use crate::cache::Cache;
+    use crate::journal::Journal;
     use crate::login::CurrentClient;
     use crate::reader::Reader;
     use crate::spool::tests::entry;
@@ -323,15 +370,16 @@ mod tests {
         let silent_node = TcpListener::bind("127.0.0.1:0")?;
         let login = Login { url: format!("http://{}", silent_node.local_addr()?), ..Login::default() };
         let client = CurrentClient::new(Client::new(&login)?);
-        let store = Store::new(client.clone(), String::new(), place.path(), false)?;
+        let store = Store::new(client.clone(), String::new(), None, place.path(), false)?;
         let reader = Reader::new(client, Cache::new(place.path().to_owned(), 0), false);
-        let drive = Drive::new(store, reader, place.path().to_owned(), (0, 0));
+        // No spool can be made in a folder that is missing.
+        let journal = Journal::open(&place.path().join("missing"))?;
+        let drive = Drive::new(store, reader, journal, None, WriteMode::OnClose, (0, 0));
         let learn = |name, size| drive.tree.lock().learn(name, &StoreItem::File(Arc::new(entry(name, size))));
         let source = learn("source", 9);
-        let target = learn("target", 1 << 63);
+        let target = learn("target", 0);
         let failed_write = |number| drive.tree.lock().get(number).expect("it is known").failed_write();
 
-        // No spool can be that long.
         let error = drive.copy(source, target, 0, 9).await.expect_err("the disk refuses it");
         assert_ne!(error, Errno::EOPNOTSUPP);
         assert_eq!(failed_write(target), Some(error));

@@ -5,15 +5,17 @@
 
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use fuser::Errno;
+use fuser::{Errno, FileType};
 use kepler_local::paths::conflict_path;
+use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_protocol::name::Name;
 use kepler_requests::ErrorExt as _;
 use kepler_transfer::attempts::random_id;
-use kepler_transfer::upload::OversizedBodyError;
+use kepler_transfer::upload::{OversizedBodyError, Pages};
 
 use super::deadline;
 use super::drive::Drive;
@@ -44,35 +46,52 @@ pub enum PublishTrigger {
 struct BaseCollected;
 
 impl Drive {
-    /// Publishes all that was written to a file, for `close` or `fsync`. A file that was deleted while open is not published.
+    /// Publishes all that was written to a file, as for `fsync`. A file that was deleted while open is not published.
     ///
     /// # Errors
     /// The error of an earlier failed write, or that of the upload. After a failed upload the spool is persisted and
     /// retried.
     pub async fn flush(&self, number: u64) -> Result<(), Errno> {
+        if !self.end_writing(number)? {
+            return Ok(());
+        }
         {
-            let mut tree = self.tree.lock();
-            let inode = tree.get(number)?;
-            inode.is_unflushed = false;
-            inode.failed_write().map_or(Ok(()), Err)?;
-            if !tree.is_dirty(number) {
-                return Ok(());
+            let Some(_guard) = self.lock_unless_deleted(number).await? else { return Ok(()) };
+            if !self.queue.lock().write(number).is_some_and(|write| write.waits()) {
+                return self.publish(number, PublishTrigger::Now, None).await;
             }
         }
-        let Some(_guard) = self.lock_unless_deleted(number).await? else { return Ok(()) };
-        self.publish(number, PublishTrigger::Now).await
+        let drained = self.drain().await;
+        if self.queue.lock().write(number).is_some() { drained } else { Ok(()) }
     }
 
-    /// Publishes a file that no program is waiting for. A failure is listed in the status.
+    /// Notes that a file is complete, and returns whether it has unpublished changes. Fails if a write to it has failed.
+    pub(super) fn end_writing(&self, number: u64) -> Result<bool, Errno> {
+        let mut tree = self.tree.lock();
+        let inode = tree.get(number)?;
+        inode.is_unflushed = false;
+        inode.failed_write().map_or(Ok(()), Err)?;
+        Ok(tree.is_dirty(number))
+    }
+
+    /// Publishes a file that no program is waiting for, unless it is queued. A failure is listed in the status.
     pub(super) async fn publish_finished(&self, number: u64) {
         let is_dirty = self.tree.lock().is_dirty(number);
-        if is_dirty && let Ok(_guard) = self.lock_path(number).await {
-            let _ = self.deadlines.background(self.publish(number, PublishTrigger::Finished)).await;
+        if is_dirty
+            && let Ok(_guard) = self.lock_path(number).await
+            && !self.queue.lock().write(number).is_some_and(|write| write.is_ordered())
+        {
+            let _ = self.deadlines.background(self.publish(number, PublishTrigger::Finished, None)).await;
         }
     }
 
-    /// Publishes a file whose path the caller has locked.
-    pub(super) async fn publish(&self, number: u64, when: PublishTrigger) -> Result<(), Errno> {
+    /// Publishes an inode whose path the caller has locked.
+    pub(super) async fn publish(
+        &self,
+        number: u64,
+        when: PublishTrigger,
+        pages: Option<&Arc<Pages>>,
+    ) -> Result<(), Errno> {
         // This comes first, because no call may lock two spools at once.
         let detached = match self.path(number) {
             Ok(path) => self.detach_copies(&path).await,
@@ -86,29 +105,31 @@ impl Drive {
         if when == PublishTrigger::Finished && is_being_written {
             return Ok(());
         }
+        if !spool.is_recorded && self.queue.lock().write(number).is_some_and(|write| write.is_ordered()) {
+            // The next mount recognizes this attempt by the recorded size. Without that it would make a conflict copy.
+            let _ = self.record_queued(number, spool, None);
+        }
         let mut sent = match detached {
-            Ok(()) => self.send(number, spool).await,
+            Ok(()) => self.send(number, spool, pages).await.map(Some),
             Err(error) => Err(error),
         };
         let mut is_whole = true;
         if sent.as_ref().is_err_and(|error| is_outdated(error) || error.is::<BaseCollected>()) {
             sent = async {
+                if !self.has_content(number, spool) {
+                    return self.send_mode_to_new_head(number, spool).await.map(|()| None);
+                }
                 is_whole = self.make_conflict_copy(number, spool).await?;
-                self.send(number, spool).await
+                self.send(number, spool, None).await.map(Some)
             }
             .await;
         }
         match sent {
             Ok(entry) => {
-                // Another client may have changed the mode meanwhile.
-                let mode = Stat::of(&StoreItem::File(entry.clone())).mode;
-                self.tree
-                    .lock()
-                    .get(number)
-                    .map(|inode| (inode.base, inode.problem, inode.stat.mode) = (Some(entry), None, mode))?;
-                spool.unpersist()?;
-                *slot = None;
-                self.tree.lock().mark_clean(number);
+                if let Some(entry) = entry {
+                    self.note_published(number, entry)?;
+                }
+                self.clear_spool(number, &mut slot)?;
                 if is_whole { Ok(()) } else { Err(Errno::EIO) }
             }
             Err(error) => {
@@ -118,6 +139,48 @@ impl Drive {
         }
     }
 
+    fn note_published(&self, number: u64, entry: Entry) -> Result<(), Errno> {
+        let stored = Stat::of(&StoreItem::File(entry.clone()));
+        let mut tree = self.tree.lock();
+        let inode = tree.get(number)?;
+        // Another client may have changed the mode meanwhile.
+        inode.stat.mode = stored.mode;
+        inode.base = Some(entry);
+        if inode.stat.kind == FileType::Directory
+            && inode.stat.mtime == stored.mtime
+            && let Some(path) = inode.path.clone()
+        {
+            tree.note_marker_written(&path);
+        }
+        Ok(())
+    }
+
+    /// Drops a spool whose changes are stored.
+    pub(super) fn clear_spool(&self, number: u64, slot: &mut Option<Spool>) -> Result<(), Errno> {
+        slot.as_mut().map_or(Ok(()), Spool::unpersist)?;
+        *slot = None;
+        self.queue.lock().finish(number);
+        self.tree.lock().mark_clean(number);
+        Ok(())
+    }
+
+    /// Settles a change of time or mode whose version another client has replaced or deleted. It is not worth a conflict copy.
+    async fn send_mode_to_new_head(&self, number: u64, spool: &mut Spool) -> Result<()> {
+        let (path, base, stat) = self.describe(number)?;
+        let name = self.name(&path, stat.kind)?;
+        if let Some(head) = self.store.entry(&name).await?
+            && let Some(attributes) = stat.attributes_over(base.as_ref(), &head)?
+        {
+            let content = if head.size == 0 { Content::Empty } else { Content::Unchanged };
+            let draft = Draft { name, size: head.size, base: Some(head), attributes, content, pages: None };
+            self.store.write(draft, &mut spool.attempts).await?;
+        }
+        if stat.kind != FileType::Directory {
+            self.tree.lock().unlist(number, Some(path));
+        }
+        Ok(())
+    }
+
     /// Fetches the bytes of the unpublished copies of `path`, or of files in it. Call it before that name is deleted, moved or
     /// written, because a key without history cannot read the copied version afterwards.
     pub(super) async fn detach_copies(&self, path: &str) -> Result<()> {
@@ -125,15 +188,17 @@ impl Drive {
         for number in copies {
             let Ok(mut slot) = interruptible(self.spool(number)).await? else { continue };
             let Some(spool) = slot.as_mut().filter(|spool| spool.origin.is_some()) else { continue };
-            let problem = match self.tree.lock().get(number) {
-                Ok(inode) if inode.failed_write().is_none() => inode.problem.clone(),
-                _ => continue,
-            };
+            if !self.tree.lock().get(number).is_ok_and(|inode| inode.failed_write().is_none()) {
+                continue;
+            }
             // Bytes that are lost already are reported when the copy is published.
             self.fetch_origin(spool).await.context("fetch the bytes of an unpublished copy")?;
+            // Its record still names the origin.
+            let problem = self.tree.lock().problem(number).cloned();
             if let Some(problem) = problem {
-                // Its record still names the origin.
                 self.persist(number, spool, &problem);
+            } else if self.queue.lock().write(number).is_some_and(|write| write.is_ordered()) {
+                self.record_queued(number, spool, None)?;
             }
         }
         Ok(())
@@ -149,8 +214,8 @@ impl Drive {
         described.ok_or_else(|| anyhow!("it was deleted"))
     }
 
-    fn name(&self, path: &str) -> Result<Name> {
-        self.store.name(path).map_err(|_| anyhow!("{path:?} is not a valid name"))
+    fn name(&self, path: &str, kind: FileType) -> Result<Name> {
+        self.store.name_of(path, kind).map_err(|_| anyhow!("{path:?} is not a valid name"))
     }
 
     /// Makes a file a conflict copy, because another client has written its name or removed its origin. Returns whether the
@@ -159,7 +224,7 @@ impl Drive {
     /// If the version that was opened or copied is gone, the unchanged bytes that are not in the cache are lost. The copy then has
     /// zeros in their place, and its name says that it is incomplete.
     async fn make_conflict_copy(&self, number: u64, spool: &mut Spool) -> Result<bool> {
-        let (path, base, _) = self.describe(number)?;
+        let (path, base, stat) = self.describe(number)?;
         // From now on lookups find the other client's version, even if the conflict copy cannot be assembled yet.
         self.tree.lock().unlist(number, Some(path.clone()));
         let now = jiff::Timestamp::now().strftime("%Y-%m-%dT%H.%M.%SZ").to_string();
@@ -174,7 +239,7 @@ impl Drive {
         } else if let Some(base) = base
             && !unchanged.is_empty()
         {
-            match self.store.copy(&base, self.name(&copy_path)?).await {
+            match self.store.copy(&base, self.name(&copy_path, stat.kind)?).await {
                 Ok(entry) => copy = Some(entry),
                 // The key may not copy by CID, or some chunks are gone.
                 Err(error) => lost = self.fill(spool, &base, unchanged, error.status() == Some(404)).await?,
@@ -188,7 +253,8 @@ impl Drive {
                 spool.attempts = Attempts::default();
             }
         }
-        self.store.abandon(&self.name(&path)?, &mut spool.attempts);
+        self.store.abandon(&self.name(&path, stat.kind)?, &mut spool.attempts);
+        spool.replaces = None;
         lost.into_iter().for_each(|range| spool.replace_by_zeros(range));
         let mut tree = self.tree.lock();
         tree.relocate(number, &copy_path);
@@ -199,13 +265,13 @@ impl Drive {
         Ok(is_whole)
     }
 
-    async fn send(&self, number: u64, spool: &mut Spool) -> Result<Entry> {
+    async fn send(&self, number: u64, spool: &mut Spool, pages: Option<&Arc<Pages>>) -> Result<Entry> {
         if let Some(origin) = spool.origin.clone()
             && let Some(entry) = self.send_copy(number, spool, &origin).await?
         {
             return Ok(entry);
         }
-        match self.send_changes(number, spool).await {
+        match self.send_changes(number, spool, pages).await {
             Err(error) if error.is::<OversizedBodyError>() => {}
             sent => return sent,
         }
@@ -214,10 +280,15 @@ impl Drive {
             let unchanged = spool.unchanged();
             ensure!(self.fill(spool, &base, unchanged, false).await?.is_empty(), BaseCollected);
         }
-        self.send_changes(number, spool).await
+        self.send_changes(number, spool, pages).await
     }
 
-    async fn send_changes(&self, number: u64, spool: &mut Spool) -> Result<Entry> {
+    async fn send_changes(
+        &self,
+        number: u64,
+        spool: &mut Spool,
+        pages: Option<&Arc<Pages>>,
+    ) -> Result<Entry> {
         let (path, base, stat) = self.describe(number)?;
         if let Some(base) = &base {
             // Fill the smallest gaps from the base, until the number of ranges is within the node's limit.
@@ -225,11 +296,21 @@ impl Drive {
             gaps.truncate((gaps.len() + 1).saturating_sub(MAX_RANGES));
             ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
         }
-        let name = self.name(&path)?;
+        let name = self.name(&path, stat.kind)?;
         let attributes = stat.attributes(base.as_ref())?;
+        let size = if stat.kind == FileType::RegularFile { spool.size() } else { 0 };
         let file = spool.path().to_owned();
-        let content = Content::Changed(&file, spool.changed().iter().collect());
-        let draft = Draft { name, base, size: spool.size(), attributes, content };
+        let content = if size == 0 {
+            Content::Empty
+        } else if base.as_ref().is_some_and(|base| spool.has_bytes_of(base)) {
+            Content::Unchanged
+        } else if size <= SMALL_BYTES as u64 && spool.unchanged().is_empty() {
+            Content::Bytes(spool.read_whole()?)
+        } else {
+            Content::Changed(&file, spool.changed().iter().collect())
+        };
+        let draft =
+            Draft { name, base: base.or_else(|| spool.replaces.clone()), size, attributes, content, pages };
         self.store.write(draft, &mut spool.attempts).await
     }
 
@@ -238,10 +319,11 @@ impl Drive {
     async fn send_copy(&self, number: u64, spool: &mut Spool, origin: &Entry) -> Result<Option<Entry>> {
         if spool.changed().is_empty() {
             let (path, base, stat) = self.describe(number)?;
-            let name = self.name(&path)?;
+            let name = self.name(&path, stat.kind)?;
             let attributes = stat.attributes(base.as_ref())?;
-            let draft =
-                Draft { name, base, size: spool.size(), attributes, content: Content::StartOf(origin) };
+            let base = base.or_else(|| spool.replaces.clone());
+            let content = Content::StartOf(origin);
+            let draft = Draft { name, base, size: spool.size(), attributes, content, pages: None };
             match self.store.write(draft, &mut spool.attempts).await {
                 Err(error) if error.is::<OriginGone>() => {}
                 written => return written.map(Some),

@@ -31,7 +31,10 @@ use super::retry::Retry;
 use super::store::Entry;
 
 /// The capacity of the memory cache.
-const MEMORY_BYTES: u64 = 192 << 20;
+const MEMORY_BYTES: u64 = 64 << 20;
+
+/// The memory cache keeps so many entries whatever their size: a chunk, the next one, and their manifest.
+const MIN_ENTRIES: usize = 3;
 
 /// For files larger than the memory cache: how many fully read chunks are kept, because the kernel's reads may arrive late.
 const MAX_PASSED: usize = 2;
@@ -165,13 +168,6 @@ impl Reader {
         let _all = self.caching.acquire_many(CONCURRENCY as u32).await;
     }
 
-    /// Lets the fetch of a small file overlap with its `open`.
-    pub fn prefetch_if_small(self: &Arc<Self>, file: &Entry) {
-        if (1..=SMALL_BYTES).contains(&file.size) {
-            self.read_ahead(file, 0..file.size);
-        }
-    }
-
     /// Reads a range, which must lie within the file.
     pub async fn read(
         self: &Arc<Self>,
@@ -269,6 +265,7 @@ impl Reader {
         memory.held.insert(id, (fetching.clone(), size));
         memory.bytes += size;
         while memory.bytes > MEMORY_BYTES
+            && memory.held.len() > MIN_ENTRIES
             && let Some((_, (_, size))) = memory.held.remove_lru()
         {
             memory.bytes -= size;

@@ -36,7 +36,8 @@ pub async fn lock(folder: &Path) -> Result<File> {
     while file.try_lock().is_err() {
         ensure!(
             begun.elapsed() < LOCK_TIMEOUT,
-            "the previous mount here is still in use: close the programs that have its files open"
+            "the previous mount here is still uploading or in use: see `kepler mount --status`, and close the programs that \
+             have its files open"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -46,11 +47,6 @@ pub async fn lock(folder: &Path) -> Result<File> {
 /// Writes a JSON document atomically and durably.
 pub fn save(path: &Path, value: &impl Serialize) -> io::Result<()> {
     replace(path, &path.with_extension("tmp"), Readers::Umask, &serde_json::to_vec(value)?)
-}
-
-/// Removes a file durably.
-pub fn remove(path: &Path) -> io::Result<()> {
-    fs::remove_file(path).and_then(|()| sync_folder_of(path))
 }
 
 /// Makes the name of a file, or its removal, durable.

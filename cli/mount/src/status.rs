@@ -13,16 +13,19 @@ pub struct Status {
     pub waiting: Vec<PendingFile>,
 }
 
-/// A file with unpublished changes.
-#[derive(Serialize, Deserialize)]
+/// A file or folder with unpublished changes.
+#[derive(Default, Serialize, Deserialize)]
 pub struct PendingFile {
     /// Relative to the mount's root.
     pub name: String,
     /// The size of the whole file.
     pub size: u64,
-    /// Why publishing failed; `None` if the file is only being written.
+    /// Why publishing failed; `None` if it is only being written, or waits for its turn.
     pub problem: Option<String>,
     /// Where it is on this disk, if it is unfinished and will not be published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_file: Option<String>,
+    /// Whether it was deleted here, and is still in the store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_deletion: bool,
 }

@@ -2,18 +2,18 @@
 //! deletes and renames.
 
 mod change;
+mod name_cache;
 mod own_changes;
 mod strays;
 mod write;
 
-use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use fuser::Errno;
-use kepler_local::paths::split;
+use fuser::{Errno, FileType};
+use kepler_protocol::access::{Caller, Right};
 use kepler_protocol::api::endpoint::{DeleteFile, GetCluster, GetFile, ListQuotas, StatFile};
 use kepler_protocol::api::{Cluster, Durability, FileEntry, Listing, VersionInfo};
 use kepler_protocol::file_meta::{FileMeta, pinned};
@@ -22,6 +22,8 @@ use kepler_requests::{ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::Attempts;
 use parking_lot::Mutex;
 
+pub use self::name_cache::{NameCache, UncoveredName};
+use self::name_cache::{PageQuery, predecessor};
 use self::own_changes::OwnChanges;
 use self::strays::Strays;
 pub use self::write::{Content, Draft, OriginGone};
@@ -50,6 +52,19 @@ pub enum StoreItem {
     Folder(Option<Entry>),
 }
 
+/// One page of a folder's listing.
+#[derive(Default)]
+pub struct FolderPage {
+    /// The folder's own marker is among them.
+    pub files: Vec<Entry>,
+    /// The prefixes of the subfolders, with their markers.
+    pub folders: Vec<(String, Option<Entry>)>,
+    /// Without it, a subfolder may have a marker although none is given.
+    pub has_markers: bool,
+    /// The cursor for the next page.
+    pub next: Option<String>,
+}
+
 /// Whether two versions are the same file, which may have been moved in between.
 pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
     one.cid == other.cid && pinned::without(&one.attributes) == pinned::without(&other.attributes)
@@ -65,20 +80,52 @@ pub struct Store {
     pub client: CurrentClient,
     /// The prefix of all names in the folder.
     pub top: String,
-    strays: Strays,
+    /// The key's permissions at the start of the mount. They only choose between two ways to ask a node.
+    caller: Option<Caller>,
+    pub strays: Strays,
     pub own_changes: OwnChanges,
+    /// It gets every page that a majority confirms.
+    pub names: Mutex<NameCache>,
     /// A read-only mount accepts stale listings from a partitioned node, because no write can be based on them.
-    is_read_only: bool,
+    pub is_read_only: bool,
     /// When every node last returned a partial listing.
     partial_at: Mutex<Option<Instant>>,
 }
 
 impl Store {
     /// Loads the strays that earlier mounts recorded in the folder `state`.
-    pub fn new(client: CurrentClient, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
+    pub fn new(
+        client: CurrentClient,
+        top: String,
+        caller: Option<Caller>,
+        state: &Path,
+        is_read_only: bool,
+    ) -> Result<Self> {
         let strays = Strays::load(state.join("strays.json"))?;
         let own_changes = OwnChanges::default();
-        Ok(Self { client, top, strays, own_changes, is_read_only, partial_at: Mutex::default() })
+        let names = Mutex::new(NameCache::new(Instant::now()));
+        Ok(Self {
+            client,
+            top,
+            caller,
+            strays,
+            own_changes,
+            names,
+            is_read_only,
+            partial_at: Mutex::default(),
+        })
+    }
+
+    /// Whether the key is known to have the permission to write a path.
+    pub fn may_write(&self, path: &str) -> bool {
+        self.caller
+            .as_ref()
+            .is_some_and(|caller| caller.may_all(Right::Write, &format!("{}{path}", self.top)))
+    }
+
+    /// Whether the cache may answer for a folder. If the key may list only part of it, nodes add the folders that it was given.
+    pub fn may_cache(&self, prefix: &str) -> bool {
+        self.caller.as_ref().is_some_and(|caller| caller.may_all(Right::Read, prefix))
     }
 
     /// The maximum length of a path, in bytes.
@@ -95,6 +142,16 @@ impl Store {
     /// The name of a folder's marker, which ends in a slash.
     pub fn folder(&self, path: &str) -> Result<Name, Errno> {
         self.name(&format!("{path}/"))
+    }
+
+    /// The name of the file or link at a path, or of the marker of the folder there.
+    pub fn name_of(&self, path: &str, kind: FileType) -> Result<Name, Errno> {
+        if kind == FileType::Directory { self.folder(path) } else { self.name(path) }
+    }
+
+    /// The prefix of all names in a folder, which may be the mount's root.
+    pub fn prefix(&self, path: &str) -> Result<String, Errno> {
+        Ok(if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() })
     }
 
     /// Looks up a path. A folder hides a file of the same name. As a shortcut, `before` is returned if it is still the head.
@@ -135,22 +192,22 @@ impl Store {
         })
     }
 
-    /// The ETags, by path, of up to `limit` files after `path` in its folder, as [`Store::is_head`] would confirm them.
-    /// `None` unless the first node that answers has a complete listing.
-    pub async fn etags_after(&self, path: &str, limit: u16) -> Option<HashMap<String, String>> {
-        let client = self.client.get();
-        // For a mount of a past time, `is_head` needs no request anyway.
-        if client.as_of.is_some() {
-            return None;
+    /// Reads a page of all names with a prefix into the cache, from `start` on. After a failure they stay uncovered.
+    pub async fn read_ahead(&self, prefix: &str, start: &str) {
+        let after = (start > prefix).then(|| predecessor(start));
+        let query = PageQuery { prefix, delimiter: None, after: after.as_deref(), limit: PAGE_NAMES };
+        let _ = deadline::limit(Duration::ZERO, self.ask_for_page(query)).await;
+    }
+
+    /// One node's page, and whether a majority confirms it.
+    async fn ask_for_page(&self, query: PageQuery<'_>) -> Result<(Listing, bool)> {
+        let asked = Instant::now();
+        let (page, is_whole) =
+            self.client.get().page(query.prefix, query.delimiter, query.after, query.limit).await?;
+        if is_whole {
+            self.names.lock().record(query, &page, asked);
         }
-        let after = self.name(path).ok()?;
-        let prefix = after.as_str().strip_suffix(split(path).1)?;
-        let page = client.page(prefix, Some("/"), Some(after.as_str()), limit);
-        let (page, is_whole) = deadline::limit(Duration::ZERO, page).await.ok()?;
-        let files = page.files.into_iter().take(limit.into()).filter(|entry| entry.conflicts == 0);
-        let etag =
-            |entry: FileEntry| Some((entry.name.as_str().strip_prefix(&self.top)?.to_owned(), entry.etag));
-        is_whole.then(|| files.filter_map(etag).collect())
+        Ok((page, is_whole))
     }
 
     /// Whether the store still has a version: as a live one, or in history.
@@ -172,9 +229,17 @@ impl Store {
     }
 
     /// One page of a folder's listing.
-    pub async fn list(&self, path: &str, after: Option<&str>) -> Result<Listing, Errno> {
-        let prefix = if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() };
-        self.page(&prefix, Some("/"), after, PAGE_NAMES).await.map_err(errno)
+    pub async fn list(&self, path: &str, after: Option<&str>) -> Result<FolderPage, Errno> {
+        let page = self.page(&self.prefix(path)?, Some("/"), after, PAGE_NAMES).await.map_err(errno)?;
+        if page.next.as_deref().is_some_and(|next| Some(next) <= after) {
+            return Err(Errno::EIO);
+        }
+        Ok(FolderPage {
+            files: page.files.into_iter().map(Arc::new).collect(),
+            folders: page.prefixes.into_iter().map(|prefix| (prefix, None)).collect(),
+            has_markers: false,
+            next: page.next,
+        })
     }
 
     /// Whether a lookup gets an answer or a refusal. Each `attempt` asks for another name, since only some may lack a majority.
@@ -225,7 +290,7 @@ impl Store {
     ) -> Result<Listing> {
         let client = self.client.get();
         let nodes = &client.nodes;
-        let list = || client.page(prefix, delimiter, after, limit);
+        let list = || self.ask_for_page(PageQuery { prefix, delimiter, after, limit });
         if self.partial_at.lock().is_none_or(|at| at.elapsed() > PARTIAL_FOR) {
             for _ in 0..nodes.count() {
                 if let (page, true) = list().await? {

@@ -29,6 +29,12 @@ pub struct Tree {
     numbers: BTreeMap<String, u64>,
     /// The inodes that have a spool.
     dirty: BTreeSet<u64>,
+    /// Those of them that were not deleted, by path.
+    waiting: BTreeSet<(String, u64)>,
+    /// Those that may be copies, with the paths of their origins. Reading that from a spool would wait for its upload.
+    copies: HashMap<u64, String>,
+    /// Those that were not deleted and whose last attempt to publish has failed, with its error.
+    problems: HashMap<u64, String>,
     allocator: InodeNumbers,
     changes: u64,
     times: FolderTimes,
@@ -37,10 +43,17 @@ pub struct Tree {
 impl Tree {
     /// A tree with only the root and the status file.
     pub fn new() -> Self {
-        let (inodes, numbers, dirty) = Default::default();
-        let times = FolderTimes::new(SystemTime::UNIX_EPOCH);
-        let mut tree =
-            Self { inodes, numbers, dirty, allocator: InodeNumbers::after(STATUS), changes: 0, times };
+        let mut tree = Self {
+            inodes: HashMap::new(),
+            numbers: BTreeMap::new(),
+            dirty: BTreeSet::new(),
+            waiting: BTreeSet::new(),
+            copies: HashMap::new(),
+            problems: HashMap::new(),
+            allocator: InodeNumbers::after(STATUS),
+            changes: 0,
+            times: FolderTimes::new(SystemTime::UNIX_EPOCH),
+        };
         for (number, path, kind, mode) in
             [(ROOT, "", FileType::Directory, 0o755), (STATUS, STATUS_NAME, FileType::RegularFile, 0o400)]
         {
@@ -66,6 +79,20 @@ impl Tree {
     /// The last known version at a path; `None` also for a folder without a marker.
     pub fn base(&self, path: &str) -> Option<Entry> {
         self.inodes.get(self.numbers.get(path)?)?.base.clone()
+    }
+
+    /// Whether the tree knows nothing that contradicts an item of the name cache, which may be older.
+    pub fn agrees_with(&self, path: &str, cached: Option<&StoreItem>) -> bool {
+        let Some(number) = self.number(path) else { return true };
+        !self.is_dirty(number)
+            && match (self.found(path), cached) {
+                (Some(StoreItem::Folder(None)), Some(StoreItem::Folder(_))) => true,
+                (Some(StoreItem::File(known)), Some(StoreItem::File(cached)))
+                | (Some(StoreItem::Folder(Some(known))), Some(StoreItem::Folder(Some(cached)))) => {
+                    known.etag == cached.etag
+                }
+                _ => false,
+            }
     }
 
     /// Incremented whenever a path leaves the tree. While it is unchanged, the tree reflects every local change, so an older
@@ -197,6 +224,10 @@ impl Tree {
     /// Records a local delete. Open handles keep the inode, which no longer has a path.
     pub fn remove(&mut self, path: &str) {
         self.times.forget(path);
+        if let Some(number) = self.number(path) {
+            self.waiting.remove(&(path.to_owned(), number));
+            self.problems.remove(&number);
+        }
         if let Some(inode) = self.displace(path) {
             inode.path = None;
         }
@@ -207,6 +238,9 @@ impl Tree {
         self.displace(to);
         let Some(inode) = self.inodes.get_mut(&number) else { return };
         let from = inode.path.replace(to.to_owned());
+        if from.clone().is_some_and(|from| self.waiting.remove(&(from, number))) {
+            self.waiting.insert((to.to_owned(), number));
+        }
         self.unlist(number, from);
         self.numbers.insert(to.to_owned(), number);
     }
@@ -227,6 +261,7 @@ impl Tree {
         inode.lookups = inode.lookups.saturating_sub(times);
         if inode.lookups == 0 && (inode.path.is_none() || !self.dirty.contains(&number)) {
             self.dirty.remove(&number);
+            self.copies.remove(&number);
             let path = self.inodes.remove(&number).and_then(|inode| inode.path);
             if let Some(path) = path.as_ref().filter(|path| self.number(path) == Some(number)) {
                 self.allocator.remember(path, number);
@@ -249,35 +284,69 @@ impl Tree {
     }
 
     pub fn mark_dirty(&mut self, number: u64) {
-        self.dirty.insert(number);
+        if self.dirty.insert(number) {
+            self.waiting.extend(self.path_of(number).map(|path| (path, number)));
+        }
     }
 
     /// Also drops the inode if the kernel no longer references it.
     pub fn mark_clean(&mut self, number: u64) {
         self.dirty.remove(&number);
+        self.copies.remove(&number);
+        self.problems.remove(&number);
+        if let Some(path) = self.path_of(number) {
+            self.waiting.remove(&(path, number));
+        }
         self.forget(number, 0);
     }
 
-    /// The dirty inodes that were not deleted, with their numbers and paths.
-    pub fn waiting(&self) -> impl Iterator<Item = (u64, &str, &Inode)> {
-        self.dirty.iter().filter_map(|number| {
-            let inode = self.inodes.get(number)?;
-            Some((*number, inode.path.as_deref()?, inode))
-        })
+    fn path_of(&self, number: u64) -> Option<String> {
+        self.inodes.get(&number)?.path.clone()
+    }
+
+    /// Records why a dirty inode could not be published.
+    pub fn set_problem(&mut self, number: u64, problem: String) {
+        self.problems.insert(number, problem);
+    }
+
+    pub fn problem(&self, number: u64) -> Option<&String> {
+        self.problems.get(&number)
+    }
+
+    pub fn has_failed(&self, number: u64) -> bool {
+        self.problems.contains_key(&number)
+    }
+
+    /// The number of inodes that could not be published.
+    pub fn failures(&self) -> usize {
+        self.problems.len()
+    }
+
+    /// The dirty inodes that were not deleted and whose paths begin with `prefix`, with their numbers and paths.
+    pub fn waiting<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (u64, &'a str, &'a Inode)> {
+        let paths = self
+            .waiting
+            .range((prefix.to_owned(), 0)..)
+            .take_while(move |(path, _)| path.starts_with(prefix));
+        paths.filter_map(|(path, number)| Some((*number, path.as_str(), self.inodes.get(number)?)))
+    }
+
+    /// Records that a dirty inode is a copy of the file at `origin`.
+    pub fn note_copy(&mut self, number: u64, origin: String) {
+        self.copies.insert(number, origin);
     }
 
     /// The unpublished copies of the file at a path, or of files in it. A deleted copy counts while it is open for writing.
     pub fn copies_of(&self, path: &str) -> Vec<u64> {
-        let is_copy = |inode: &Inode| {
-            let is_needed = inode.path.is_some() || inode.writers > 0;
-            is_needed && inode.copied_from.as_ref().is_some_and(|origin| is_within(origin, path))
-        };
-        self.dirty.iter().copied().filter(|number| self.inodes.get(number).is_some_and(is_copy)).collect()
+        let is_needed =
+            |number: &u64| self.inodes.get(number).is_some_and(|it| it.path.is_some() || it.writers > 0);
+        let copies = self.copies.iter().filter(|(_, origin)| is_within(origin, path));
+        copies.map(|(number, _)| *number).filter(is_needed).collect()
     }
 
-    /// The unpublished files at or below a path.
+    /// The unpublished inodes at or below a path.
     pub fn waiting_within(&self, path: &str) -> Vec<u64> {
-        self.waiting().filter(|(_, own, _)| is_within(own, path)).map(|(number, ..)| number).collect()
+        self.waiting(path).filter(|(_, own, _)| is_within(own, path)).map(|(number, ..)| number).collect()
     }
 }
 

@@ -30,6 +30,8 @@ const CHANGES: &str = "changes";
 pub enum Cause {
     WriteFailed,
     StillOpen,
+    /// The machine stopped before the file was uploaded or synced.
+    PowerCut,
 }
 
 impl Cause {
@@ -37,6 +39,15 @@ impl Cause {
         match self {
             Self::WriteFailed => "write-failed",
             Self::StillOpen => "still-open",
+            Self::PowerCut => "power-cut",
+        }
+    }
+
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::WriteFailed => "a write to it failed",
+            Self::StillOpen => "it was still being written when the mount ended",
+            Self::PowerCut => "the machine stopped before it was safe on this disk, so it may be damaged",
         }
     }
 }
@@ -85,10 +96,8 @@ impl UnfinishedFiles {
     pub fn list(&self) -> Vec<PendingFile> {
         let describe = |(file, name): (PathBuf, String)| {
             let [cause, extent, path] = fields(&name)?;
-            let cause = match cause == Cause::WriteFailed.label() {
-                true => "a write to it failed",
-                false => "it was still being written when the mount ended",
-            };
+            let causes = [Cause::WriteFailed, Cause::StillOpen, Cause::PowerCut];
+            let cause = causes.into_iter().find(|known| known.label() == cause)?.explanation();
             let extent =
                 if extent == WHOLE { "what was written is" } else { "the changed bytes, among zeros, are" };
             let local_file = file.display().to_string();
@@ -99,6 +108,7 @@ impl UnfinishedFiles {
                     "not published, because {cause}; {extent} in {local_file} until you delete that"
                 )),
                 local_file: Some(local_file),
+                is_deletion: false,
             })
         };
         let mut all: Vec<_> = self.files().filter_map(describe).collect();
@@ -125,16 +135,18 @@ fn fields(name: &str) -> Option<[&str; 3]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::journal::Journal;
 
     #[test]
-    fn unfinished_files_are_listed_by_their_paths_until_they_are_replaced_or_discarded() -> io::Result<()> {
+    fn unfinished_files_are_listed_by_their_paths_until_they_are_replaced_or_discarded() -> anyhow::Result<()>
+    {
         let state = tempfile::tempdir()?;
         let unfinished = UnfinishedFiles::in_state(state.path());
         let long = format!("z/{}.txt", "ü".repeat(400));
         for (path, cause) in
             [("a/100% ü.c", Cause::WriteFailed), ("b", Cause::StillOpen), (&long, Cause::WriteFailed)]
         {
-            let mut spool = Spool::new(state.path(), 0)?;
+            let mut spool = Spool::new(&Journal::open(state.path())?, 0);
             spool.write(0, b"half")?;
             unfinished.add(&mut spool, path, cause)?;
         }

@@ -1,5 +1,6 @@
 //! Files that could not be published: they are persisted locally, listed, retried, and passed to the next mount.
 
+use std::collections::HashSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,9 +9,12 @@ use anyhow::Result;
 use fuser::FileType;
 use futures::StreamExt as _;
 use kepler_local::item::Time;
+use kepler_terminal::output::complain;
 
+use super::deferred::{DELETION_EXTENSION, DeletionRecord};
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
+use super::journal::{Journal, Recovered};
 use super::spool::{Record, Spool};
 use super::status::{PendingFile, Status};
 use super::store::StoreItem;
@@ -19,31 +23,74 @@ use super::unfinished::{Cause, UnfinishedFiles};
 const CONCURRENT_RETRIES: usize = 8;
 
 impl PendingFile {
-    fn of(path: &str, inode: &Inode) -> Self {
+    fn of(path: &str, inode: &Inode, problem: Option<&String>) -> Self {
         let failed_write = inode.failed_write().map(|error| {
             let error = io::Error::from_raw_os_error(error.code());
             format!("not published, because a write to it failed: {error}; save it again or delete it")
         });
-        let problem = failed_write.or_else(|| inode.problem.clone());
-        Self { name: path.to_owned(), size: inode.stat.size, problem, local_file: None }
+        let name = shown_name(path, inode.stat.kind == FileType::Directory);
+        Self {
+            name,
+            size: inode.stat.size,
+            problem: failed_write.or_else(|| problem.cloned()),
+            ..Self::default()
+        }
+    }
+
+    fn deletion(name: String, problem: Option<String>) -> Self {
+        Self { name, problem, is_deletion: true, ..Self::default() }
     }
 }
 
-/// The unpublished and unfinished files that a mount has left in the folder `state`.
+fn shown_name(path: &str, is_folder: bool) -> String {
+    if is_folder { format!("{path}/") } else { path.to_owned() }
+}
+
+/// The unpublished changes and unfinished files that a mount has left in the folder `state`.
 pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
-    let mut kept = Spool::load_persisted(state)?;
-    kept.sort_by(|(_, one), (_, other)| one.path.cmp(&other.path));
-    let waiting =
-        |(_, Record { path, size, problem, .. })| PendingFile { name: path, size, problem, local_file: None };
-    Ok(kept.into_iter().map(waiting).chain(UnfinishedFiles::in_state(state).list()).collect())
+    let journal = Journal::open(state)?;
+    let mut left = Vec::new();
+    for (_, recovered) in Spool::load_persisted(&journal)? {
+        let record = match recovered {
+            Recovered::Intact(record) => record,
+            Recovered::Unsynced(Some(record)) => {
+                Record { problem: Some(Cause::PowerCut.explanation().to_owned()), ..record }
+            }
+            Recovered::Unsynced(None) => continue,
+        };
+        let name = shown_name(&record.path, record.is_folder);
+        left.push(PendingFile { name, size: record.size, problem: record.problem, ..PendingFile::default() });
+    }
+    for (_, recovered) in journal.load(DELETION_EXTENSION)? {
+        if let Recovered::Intact(DeletionRecord { path, .. }) = recovered {
+            left.push(PendingFile::deletion(path, None));
+        }
+    }
+    left.sort_by(|one, other| one.name.cmp(&other.name));
+    left.extend(UnfinishedFiles::in_state(state).list());
+    Ok(left)
 }
 
 impl Drive {
     pub fn status(&self) -> Status {
-        let mut waiting: Vec<_> =
-            self.tree.lock().waiting().map(|(_, path, inode)| PendingFile::of(path, inode)).collect();
+        let mut waiting: Vec<_> = {
+            let tree = self.tree.lock();
+            tree.waiting("")
+                .map(|(number, path, inode)| PendingFile::of(path, inode, tree.problem(number)))
+                .collect()
+        };
+        waiting.extend(self.pending_deletions());
         waiting.extend(self.unfinished.list());
         Status { folder: self.store.top.clone(), nodes: self.store.client.get().nodes.to_string(), waiting }
+    }
+
+    fn pending_deletions(&self) -> Vec<PendingFile> {
+        let queue = self.queue.lock();
+        queue
+            .deletions()
+            .iter()
+            .map(|(key, it)| PendingFile::deletion(key.clone(), it.problem.clone()))
+            .collect()
     }
 
     /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an
@@ -68,80 +115,129 @@ impl Drive {
             return;
         }
         *slot = None;
+        self.queue.lock().discard(number);
         let mut tree = self.tree.lock();
         if let Ok(inode) = tree.get(number) {
             inode.stat = base.map_or(inode.stat, |base| Stat::of(&StoreItem::File(base)));
-            (inode.unwritten, inode.problem) = Default::default();
+            inode.unwritten = Default::default();
         }
         // The kernel has cached the partial file's size and pages, so the stored version needs a new inode.
         tree.unlist(number, Some(path));
         tree.mark_clean(number);
     }
 
+    /// What another mount needs to publish a spool. `None` if its file was deleted.
+    pub(super) fn record_of(&self, number: u64, spool: &Spool) -> Option<Record> {
+        let mut tree = self.tree.lock();
+        let problem = tree.problem(number).cloned();
+        let inode = tree.get(number).ok()?;
+        Some(Record {
+            path: inode.path.clone()?,
+            base: inode.base.as_deref().cloned(),
+            origin: spool.origin.as_deref().cloned(),
+            size: spool.size(),
+            mode: inode.stat.mode,
+            mtime: Time::nearest(inode.stat.mtime).to_string(),
+            problem,
+            changed: spool.changed().iter().collect(),
+            attempts: spool.attempts.clone(),
+            is_folder: inode.stat.kind == FileType::Directory,
+            replaces: spool.replaces.as_deref().cloned(),
+            queued: None,
+            supersedes: None,
+        })
+    }
+
     /// Records why publishing failed, and persists the spool for the next mount.
     pub(super) fn persist(&self, number: u64, spool: &mut Spool, problem: &str) {
-        let record = self.tree.lock().get(number).ok().and_then(|inode| {
-            Some(Record {
-                path: inode.path.clone()?,
-                base: inode.base.as_deref().cloned(),
-                origin: spool.origin.as_deref().cloned(),
-                size: spool.size(),
-                mode: inode.stat.mode,
-                mtime: Time::nearest(inode.stat.mtime).to_string(),
-                problem: Some(problem.to_owned()),
-                changed: spool.changed().iter().collect(),
-                attempts: spool.attempts.clone(),
-            })
-        });
-        let problem = match record.map(|record| spool.persist(&record)) {
-            Some(Err(error)) => {
-                format!(
-                    "{problem}; it will be LOST at unmount, because the local disk could not save it: \
-                 {error}"
-                )
-            }
-            _ => problem.to_owned(),
+        self.tree.lock().set_problem(number, problem.to_owned());
+        let queued = self.queue.lock().write(number);
+        let saved = if queued.is_some_and(|write| write.is_ordered() || !self.has_content(number, spool)) {
+            self.record_queued(number, spool, None)
+        } else {
+            // If it was queued for its time or mode, it has been written since.
+            self.queue.lock().finish(number);
+            self.record_of(number, spool).map_or(Ok(()), |record| spool.persist(&record))
         };
-        if let Ok(inode) = self.tree.lock().get(number) {
-            inode.problem = Some(problem);
+        if let Err(error) = saved {
+            let problem = format!(
+                "{problem}; it will be LOST at unmount, because the local disk could not save it: {error}"
+            );
+            self.tree.lock().set_problem(number, problem);
         }
     }
 
-    /// Recovers the spools that the previous mount persisted, or deletes them if `discard` is set.
-    pub fn recover_spools(&self, discard: bool) -> Result<()> {
-        Spool::remove_orphans(&self.state)?;
+    /// Recovers the changes that the previous mount has left, or deletes them if `discard` is set.
+    pub fn recover(&self, discard: bool) -> Result<()> {
+        Spool::remove_orphans(&self.journal.folder)?;
         self.unfinished.prepare(discard)?;
+        let persisted = Spool::load_persisted(&self.journal)?;
+        let superseded = persisted.iter().filter_map(|(_, recovered)| match recovered {
+            Recovered::Intact(record) => record.supersedes.clone(),
+            Recovered::Unsynced(_) => None,
+        });
+        let superseded: HashSet<String> = superseded.collect();
+        for (mut spool, recovered) in persisted {
+            match recovered {
+                _ if discard || superseded.contains(&spool.id()) => spool.unpersist()?,
+                Recovered::Intact(record) => self.recover_spool(spool, record)?,
+                Recovered::Unsynced(record) if spool.has_file() => {
+                    let path = record.map_or_else(|| "unknown".to_owned(), |record| record.path);
+                    self.unfinished.add(&mut spool, &path, Cause::PowerCut)?;
+                }
+                Recovered::Unsynced(_) => spool.unpersist()?,
+            }
+        }
+        self.recover_deletions(discard)
+    }
+
+    fn recover_spool(&self, mut spool: Spool, record: Record) -> Result<()> {
+        let Record { path, base, size, mode, mtime, problem, is_folder, queued, .. } = record;
+        spool.trim()?;
+        let base = base.map(Arc::new);
+        let kind = match &base {
+            _ if is_folder => FileType::Directory,
+            Some(base) => Stat::of(&StoreItem::File(Arc::clone(base))).kind,
+            None => FileType::RegularFile,
+        };
+        let mut stat = Stat { size, ..Stat::new(kind, mode) };
+        stat.mtime = Time::parse(&mtime).map_or(stat.mtime, Into::into);
+        let number = self.tree.lock().insert(&path, base, stat);
+        if let Some(queued) = queued {
+            self.queue.lock().restore(number, queued);
+            // A later checkpoint would cover the lines that a power cut has made untrue, so they must not be the last.
+            // On a full disk the old record still serves.
+            let _ = self.record_queued(number, &mut spool, None);
+        }
+        if queued.is_some_and(|write| write.is_ordered()) && !is_folder {
+            spool.attempts.resume_series(size);
+        }
         let mut tree = self.tree.lock();
-        for (mut spool, Record { path, base, size, mode, mtime, problem, .. }) in
-            Spool::load_persisted(&self.state)?
+        tree.mark_dirty(number);
+        if let Some(origin) =
+            spool.origin.as_ref().and_then(|it| it.name.as_str().strip_prefix(&self.store.top))
         {
-            if discard {
-                spool.unpersist()?;
-                continue;
-            }
-            // The spool may have grown after its record was written.
-            spool.resize(size)?;
-            let mut stat = Stat { size, ..Stat::new(FileType::RegularFile, mode) };
-            stat.mtime = Time::parse(&mtime).map_or(stat.mtime, Into::into);
-            let number = tree.insert(&path, base.map(Arc::new), stat);
-            tree.mark_dirty(number);
-            if let Ok(inode) = tree.get(number) {
-                let origin = spool.origin.as_ref().map(|origin| origin.name.as_str());
-                inode.copied_from =
-                    origin.and_then(|name| name.strip_prefix(&self.store.top)).map(str::to_owned);
-                (inode.spool, inode.problem) = (Arc::new(Some(spool).into()), problem);
-            }
+            tree.note_copy(number, origin.to_owned());
+        }
+        if let Some(problem) = problem {
+            tree.set_problem(number, problem);
+        }
+        if let Ok(inode) = tree.get(number) {
+            inode.spool = Arc::new(Some(spool).into());
         }
         Ok(())
     }
 
-    /// Retries unpublished files. One that is open for writing is included only if `also_open`, and never while
+    /// Retries the unpublished files that are not queued. One that is open for writing is included only if `also_open`, and never while
     /// half-written.
     pub async fn publish_waiting(&self, also_open: bool) {
         let numbers: Vec<u64> = {
             let tree = self.tree.lock();
-            tree.waiting()
-                .filter(|(.., inode)| also_open || inode.writers == 0)
+            let queue = self.queue.lock();
+            tree.waiting("")
+                .filter(|(number, _, inode)| {
+                    queue.write(*number).is_none() && (also_open || inode.writers == 0)
+                })
                 .map(|(number, ..)| number)
                 .collect()
         };
@@ -153,13 +249,21 @@ impl Drive {
     /// Ends the mount: finished files are kept for the next mount, half-written ones become unfinished files. Returns all that is
     /// left on this disk. No file changes afterwards.
     pub async fn persist_all(&self) -> Vec<PendingFile> {
-        let numbers: Vec<_> = self.tree.lock().waiting().map(|(number, ..)| number).collect();
+        let numbers: Vec<_> = self.tree.lock().waiting("").map(|(number, ..)| number).collect();
         let mut left = Vec::new();
         for number in numbers {
             let Ok(mut slot) = self.spool(number).await else { continue };
             left.extend(slot.as_mut().and_then(|spool| self.persist_at_unmount(number, spool)));
             // Hold the lock for ever, so that a program that still has the file open cannot change it.
             std::mem::forget(slot);
+        }
+        left.extend(self.pending_deletions());
+        if !self.queue.lock().is_empty()
+            && let Err(error) = self.journal.checkpoint()
+        {
+            complain(&format!(
+                "kepler: warning: the changes that are left may not survive a power cut: {error}"
+            ));
         }
         left.extend(self.unfinished.list());
         left
@@ -169,10 +273,13 @@ impl Drive {
     fn persist_at_unmount(&self, number: u64, spool: &mut Spool) -> Option<PendingFile> {
         let describe = || {
             let mut tree = self.tree.lock();
+            let problem = tree.problem(number).cloned();
             let inode = tree.get(number).ok()?;
-            let open = inode.is_being_written().then_some(Cause::StillOpen);
+            // Later changes wait for a file that was closed before.
+            let was_closed = self.queue.lock().write(number).is_some_and(|write| write.is_ordered());
+            let open = (inode.is_being_written() && !was_closed).then_some(Cause::StillOpen);
             Some((
-                PendingFile::of(inode.path.as_ref()?, inode),
+                PendingFile::of(inode.path.as_ref()?, inode, problem.as_ref()),
                 inode.failed_write().map(|_| Cause::WriteFailed).or(open),
             ))
         };

@@ -34,6 +34,9 @@ pub struct Mount {
     /// Publish every write before it returns, instead of on close and fsync. This is slow.
     #[arg(long)]
     pub sync: bool,
+    /// Let close return at once, and upload in the background. Only fsync then makes a file safe, and lock files hold only on this machine.
+    #[arg(long, conflicts_with = "sync")]
+    pub write_back: bool,
     /// How much of what was read is kept on this disk, in $XDG_CACHE_HOME or ~/.cache.
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     pub cache_size: ByteSize,

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_mount::{
-    Options, PendingFile, STATUS_NAME, Status, ask_status, folder_of, left_in, make_private, serve, unmount,
+    Options, PendingFile, STATUS_NAME, Status, WriteMode, ask_status, folder_of, left_in, make_private,
+    serve, unmount,
 };
 use kepler_requests::given::{in_folder, parse};
 use kepler_requests::login::user_folder;
@@ -69,7 +70,13 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
         read_only: mount.read_only || mount.at.is_some(),
         allow_other: mount.allow_other,
         no_exec: mount.no_exec,
-        sync: mount.sync,
+        mode: if mount.sync {
+            WriteMode::Sync
+        } else if mount.write_back {
+            WriteMode::WriteBack
+        } else {
+            WriteMode::OnClose
+        },
         owner: (
             mount.uid.unwrap_or_else(|| getuid().as_raw()),
             mount.gid.unwrap_or_else(|| getgid().as_raw()),
@@ -103,7 +110,7 @@ pub async fn run(client: Client, output: &Output, mount: Mount) -> Result<()> {
     }
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let stop = async {
+    let stop = async || {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
@@ -215,9 +222,18 @@ fn describe(waiting: &[PendingFile]) -> String {
     if waiting.is_empty() {
         return "all changes are uploaded".to_owned();
     }
-    let row =
-        |file: &PendingFile| [file.name.clone(), size(file.size), file.problem.clone().unwrap_or_default()];
-    table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row))
+    let row = |file: &PendingFile| {
+        let size = if file.is_deletion { "deleted".to_owned() } else { size(file.size) };
+        [file.name.clone(), size, file.problem.clone().unwrap_or_default()]
+    };
+    let table = table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row));
+    let has_failed =
+        waiting.iter().any(|file| file.problem.is_some() && file.local_file.is_none() && !file.is_deletion);
+    if has_failed && waiting.iter().any(|file| file.is_deletion) {
+        format!("{table}\ndeletes wait until the earlier files are uploaded, or are deleted here too")
+    } else {
+        table
+    }
 }
 
 fn describe_left(left: &[PendingFile], dir: &Path) -> String {

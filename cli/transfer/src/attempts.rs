@@ -24,6 +24,9 @@ use crate::strays::{ATTEMPT, Attempt, has_mark};
 /// The most unanswered attempts at one write that are remembered.
 const MAX_UNANSWERED: usize = 256;
 
+/// How many of an id's 16 digits its series has in common.
+const SERIES_DIGITS: usize = 10;
+
 /// How often other clients may write the name between a lookup and the next attempt.
 const MAX_RACES: usize = 10;
 
@@ -87,6 +90,9 @@ pub struct Attempts {
     unanswered: Vec<(String, u64)>,
     /// The id of an attempt that was refused. The next one reuses it, and so resumes its multipart upload.
     unused: Option<String>,
+    /// The digits with which the ids of all further attempts begin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    series: Option<String>,
 }
 
 pub struct SuccessfulWrite {
@@ -115,6 +121,8 @@ impl Attempts {
             let error = match channel.send(write).await {
                 Ok(receipt) => {
                     self.unanswered.pop();
+                    // The series includes this attempt, which is no stray.
+                    self.unanswered.retain(|(id, _)| Some(id) != self.series.as_ref());
                     let strays = self.take(|id| ids.iter().any(|ours| ours == id).then_some(receipt.cid));
                     return Ok(SuccessfulWrite { receipt, strays });
                 }
@@ -140,6 +148,19 @@ impl Attempts {
         }
     }
 
+    /// Makes the ids of all further attempts begin alike. A journal that is saved now need not be saved before each attempt.
+    pub fn begin_series(&mut self) {
+        if self.series.is_none() {
+            self.series = Some(random_id()[..SERIES_DIGITS].to_owned());
+            self.unused = None;
+        }
+    }
+
+    /// Continues a saved series, of which any attempt may have stored `size` bytes since.
+    pub fn resume_series(&mut self, size: u64) {
+        self.unanswered.extend(self.series.clone().map(|series| (series, size)));
+    }
+
     /// Whether the cluster certainly has nothing of the attempts so far.
     pub fn are_refused(&self) -> bool {
         self.unanswered.is_empty()
@@ -152,7 +173,8 @@ impl Attempts {
 
     /// Records an attempt before it is sent, because its future may be dropped. Returns its id.
     fn begin(&mut self, write: &mut Write) -> Result<String> {
-        let id = self.unused.take().unwrap_or_else(random_id);
+        let series = self.series.as_deref().unwrap_or_default();
+        let id = self.unused.take().unwrap_or_else(|| format!("{series}{}", &random_id()[series.len()..]));
         if write.marked_size.is_some() {
             write.attributes.remove(ATTEMPT);
             write.attributes.insert(ATTEMPT, id.as_str())?;
@@ -191,7 +213,7 @@ impl Attempts {
             if base.root != head.root || base.meta().kind != head.meta().kind {
                 return Ok(false);
             }
-            keep_their_mode(&mut write.attributes, base, &head)?;
+            keep_their_changes(&mut write.attributes, base, &head)?;
         }
         write.base = match write.base {
             Base::Condition(_) => Base::Condition(condition_of(Some(&head))),
@@ -284,13 +306,17 @@ fn condition_of(head: Option<&Remote>) -> Condition {
     head.map_or(Condition::Absent, |head| Condition::Is(head.version.clone().unwrap_or_default()))
 }
 
-/// Keeps a mode that another client has given the file, unless this write changes the mode too.
-fn keep_their_mode(attributes: &mut Attributes, base: &Remote, head: &Remote) -> Result<()> {
-    let ours = FileMeta::of(attributes).mode;
-    if base.meta().mode.is_none_or(|before| Some(before) == ours) {
-        FileMeta { mode: head.meta().mode, ..FileMeta::default() }.write(attributes)?;
+/// Keeps a mode or a time that another client has given the file, unless this write changes it too.
+fn keep_their_changes(attributes: &mut Attributes, base: &Remote, head: &Remote) -> Result<()> {
+    let ours = FileMeta::of(attributes);
+    let mut theirs = FileMeta::default();
+    if base.meta().mode.is_none_or(|before| Some(before) == ours.mode) {
+        theirs.mode = head.meta().mode;
     }
-    Ok(())
+    if base.meta().mtime == ours.mtime {
+        theirs.mtime = head.meta().mtime;
+    }
+    Ok(theirs.write(attributes)?)
 }
 
 #[cfg(test)]

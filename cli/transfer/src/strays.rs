@@ -67,9 +67,9 @@ impl Sign {
     }
 }
 
-/// Whether a version has the mark of the attempt `id`.
+/// Whether a version has the mark of the attempt `id`, or of any attempt of the [series](crate::attempts::Attempts::begin_series) `id`.
 pub fn has_mark(attributes: &Attributes, id: &str) -> bool {
-    attributes.get(ATTEMPT) == Some(id.as_bytes())
+    attributes.get(ATTEMPT).is_some_and(|mark| mark.starts_with(id.as_bytes()))
 }
 
 /// Adds a stray, and keeps only the latest `most`.

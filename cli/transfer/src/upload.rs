@@ -68,6 +68,8 @@ pub struct Upload {
     pub lacks_room: bool,
     /// Whether [`store`] fails with [`EmptyPipeError`] if standard input, a pipe or a device has no bytes.
     pub refuses_empty_pipe: bool,
+    /// Whether a patch keeps the short chunks at the file's end. It then stores less, but gives another CID than a whole upload.
+    pub keeps_tail: bool,
 }
 
 impl Upload {
@@ -85,6 +87,7 @@ impl Upload {
             turn: None,
             lacks_room: false,
             refuses_empty_pipe: false,
+            keeps_tail: false,
         }
     }
 

@@ -138,7 +138,7 @@ impl FileWriter {
         };
         // What follows must be known before it comes.
         let place = Place { offset: at, length: self.announced.ok_or(FsError::Forbidden)? };
-        Ok(pieces(base, [(place, body)], None))
+        Ok(pieces(base, [(place, body)], None, false))
     }
 
     /// The type and attributes of the new version. Most of what described the old bytes is not true of a file that replaces them.

@@ -10,6 +10,7 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::lock::{Scope, is_within};
+use kepler_records::rename::Rename;
 use kepler_service::{ContentPiece, Source, WriteError, WriteRequest};
 use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
@@ -121,7 +122,8 @@ impl DavFileSystem for Tree {
             let from = parsed(&from)?;
             let to = parsed(&to)?;
             self.inherit_mode(version, &to).await?;
-            let moved = self.services.rename(from, None, to, self.of_new_place(), Durability::Quorum).await;
+            let rename = Rename { precondition: self.of_new_place(), ..Rename::new(from, to) };
+            let moved = self.services.rename(rename).await;
             moved.map(drop).map_err(|error| self.trouble.unwritten(error))
         }
         .boxed()

@@ -34,6 +34,7 @@ pub const KEPLER_CONSISTENCY: HeaderName = HeaderName::from_static("kepler-consi
 /// Identifies the names that a page covers; see [`api::scope_digest`].
 pub(crate) const KEPLER_SCOPE: HeaderName = HeaderName::from_static(api::SCOPE_HEADER);
 const KEPLER_INEXACT: HeaderName = HeaderName::from_static("kepler-inexact");
+const KEPLER_KEEP_TAIL: HeaderName = HeaderName::from_static("kepler-keep-tail");
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
 /// The `Cache-Control` of a stored file that not everybody may read.
@@ -80,13 +81,14 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
     };
     let announced = call.body.announced.unwrap_or(0);
     let body = body_of(&call.shared, call.body)?;
+    let keeps_tail = call.headers.get(KEPLER_KEEP_TAIL).is_some_and(|value| value == "1");
     let pieces = match places {
         Some(places) => {
             let bodies = body::cut(body, places.iter().map(|place| place.length));
-            pieces(&head, places.into_iter().zip(bodies), size)
+            pieces(&head, places.into_iter().zip(bodies), size, keeps_tail)
         }
         None => vec![
-            ContentPiece::Part { from: Source::Version(Box::new(head)), offset: 0, length: None },
+            ContentPiece::Part { from: Source::Version(Box::new(head)), offset: 0, length: None, keeps_tail },
             ContentPiece::Announced(announced, body),
         ],
     };

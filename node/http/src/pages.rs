@@ -13,7 +13,8 @@ use futures::stream;
 use kepler_api::endpoint::PutPage;
 use kepler_api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FILES, PageOutcomes, PagedFile};
 use kepler_catalog::command::Precondition;
-use kepler_service::{ContentPiece, Description, GuardedServices, WriteRequest};
+use kepler_service::{ContentPiece, Description, GuardedServices, Source, WriteRequest};
+use kepler_types::file_meta::pinned;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tracing::Instrument as _;
@@ -92,7 +93,7 @@ fn parse(page: &[u8], durability: Durability) -> Result<Vec<WriteRequest>, Failu
 }
 
 fn request(file: PagedFile, content: Bytes, durability: Durability) -> Result<WriteRequest, Failure> {
-    let PagedFile { name, size, content_type, attributes, if_match, if_absent } = file;
+    let PagedFile { name, size, content_type, mut attributes, if_match, if_absent, keeps_content } = file;
     if content_type.as_deref().is_some_and(|text| !headers::is_media_type(text)) {
         return Err(Failure::bad_parameter(format!("{name}: content_type is not a valid media type")));
     }
@@ -104,8 +105,20 @@ fn request(file: PagedFile, content: Bytes, durability: Durability) -> Result<Wr
         None if if_absent => Precondition::Absent,
         None => Precondition::None,
     };
-    let pieces =
-        vec![ContentPiece::Announced(size as u64, body::in_pieces(stream::once(ready(Ok(content)))))];
+    let piece = match precondition {
+        _ if !keeps_content => {
+            ContentPiece::Announced(size as u64, body::in_pieces(stream::once(ready(Ok(content)))))
+        }
+        Precondition::Head(version) if size == 0 => {
+            pinned::remove(&mut attributes);
+            ContentPiece::Whole(Source::Name(name.clone(), Some(version)))
+        }
+        _ => {
+            return Err(Failure::bad_parameter(format!(
+                "{name}: keeps_content needs if_match and the size 0"
+            )));
+        }
+    };
     let description = Some(Description { content_type, attributes });
-    Ok(WriteRequest { name, pieces, description, precondition, durability, sums: None })
+    Ok(WriteRequest { name, pieces: vec![piece], description, precondition, durability, sums: None })
 }

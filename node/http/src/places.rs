@@ -63,14 +63,19 @@ pub fn places(
 }
 
 /// A version with other bytes at these places, in ascending order. It ends at `size`, if that is given, else where it did or where
-/// the last of them does.
+/// the last of them does. [`ContentPiece::Part`] explains `keeps_tail`.
 pub fn pieces(
     base: &Version,
     written: impl IntoIterator<Item = (Place, Body)>,
     size: Option<u64>,
+    keeps_tail: bool,
 ) -> Vec<ContentPiece> {
-    let part =
-        |offset, length| ContentPiece::Part { from: Source::Version(Box::new(base.clone())), offset, length };
+    let part = |offset, length| ContentPiece::Part {
+        from: Source::Version(Box::new(base.clone())),
+        offset,
+        length,
+        keeps_tail,
+    };
     let mut pieces = Vec::new();
     let mut end = 0;
     for (Place { offset, length }, bytes) in written {

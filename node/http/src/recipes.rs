@@ -3,8 +3,10 @@
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_api::endpoint::{ComposeFile, CopyFile, MoveFile};
+use kepler_records::rename::Rename;
 use kepler_service::{ContentPiece, Description, Source, WriteRequest};
 use kepler_types::attributes::Attributes;
+use kepler_types::file_meta::pinned;
 use kepler_types::name::Name;
 use serde::Deserialize;
 
@@ -47,9 +49,12 @@ pub(crate) async fn compose(
     let is_described = content_type.is_some() || !attributes.is_empty();
     let description = is_described.then_some(Description { content_type, attributes });
     let pieces = pieces.into_iter().map(|piece| match piece {
-        api::ComposePiece::Stored { from, version, offset, length } => {
-            Ok(ContentPiece::Part { from: Source::Name(from, version_of(version)?), offset, length })
-        }
+        api::ComposePiece::Stored { from, version, offset, length } => Ok(ContentPiece::Part {
+            from: Source::Name(from, version_of(version)?),
+            offset,
+            length,
+            keeps_tail: false,
+        }),
         api::ComposePiece::Text { text } => {
             let bytes = futures::stream::once(async move { Ok(text.into()) });
             Ok(ContentPiece::Bytes(body::in_pieces(bytes)))
@@ -64,10 +69,12 @@ pub(crate) async fn compose(
 pub(crate) async fn rename(
     call: Call,
     params: MoveFile,
-    raw: RawCopy,
+    mut raw: RawCopy,
 ) -> Result<WithHeaders<api::Receipt>, Failure> {
     let durability = raw.durability(params.durability)?;
     let to = raw.target()?;
+    let mut attributes = std::mem::take(&mut raw.attributes);
+    pinned::remove(&mut attributes);
     let (Source::Name(from, version), _) = raw.source()? else {
         return Err(Failure::bad_parameter("a move does not accept cid; use copy"));
     };
@@ -75,7 +82,9 @@ pub(crate) async fn rename(
         return Err(same_name(&to));
     }
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
-    Ok(receipt_response(call.services.rename(from, version, to, precondition, durability).await?))
+    let attributes = (!attributes.is_empty()).then_some(attributes);
+    let rename = Rename { from, version, to, precondition, durability, attributes };
+    Ok(receipt_response(call.services.rename(rename).await?))
 }
 
 fn same_name(name: &Name) -> Failure {

@@ -146,9 +146,12 @@ pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadP
     let from = Source::Version(Box::new(file.version));
     let piece = match range {
         None => ContentPiece::Whole(from),
-        Some(range) => {
-            ContentPiece::Part { from, offset: range.start, length: Some(range.end - range.start) }
-        }
+        Some(range) => ContentPiece::Part {
+            from,
+            offset: range.start,
+            length: Some(range.end - range.start),
+            keeps_tail: false,
+        },
     };
     let kept = sums.clone().map(SumsLater::known);
     let stored = asker.services.put_part(&id, number(input.part_number)?, piece, kept).await;

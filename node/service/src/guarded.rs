@@ -369,21 +369,14 @@ impl GuardedServices {
         self.ending(name, self.delete_file(name, version, precondition, durability)).await
     }
 
-    /// Moves a file. `precondition` applies to `to`; with a `version`, any other head of `from` counts as not found.
-    pub async fn rename(
-        &self,
-        from: Name,
-        version: Option<Dot>,
-        to: Name,
-        precondition: Precondition,
-        durability: Durability,
-    ) -> Result<Receipt, WriteError> {
+    /// Moves a file.
+    pub async fn rename(&self, rename: Rename) -> Result<Receipt, WriteError> {
+        let from = rename.from.clone();
         self.check_not_revoked().await?;
         self.check_read(&from)?;
         self.check_write(&from)?;
-        self.check_write(&to)?;
-        self.confirm_write(&from, durability).await?;
-        let rename = Rename { from: from.clone(), version, to, precondition, durability };
+        self.check_write(&rename.to)?;
+        self.confirm_write(&from, rename.durability).await?;
         self.ending(&from, self.move_file(rename)).await.map_err(|error| self.redact_error(error))
     }
 

@@ -11,6 +11,7 @@ mod client;
 mod connections;
 mod dav;
 mod dav_clients;
+mod edits;
 mod ended_links;
 mod first_run;
 mod history;

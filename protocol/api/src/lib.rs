@@ -309,7 +309,7 @@ pub struct CopyRequest {
     /// With `cid`: the MIME type of the copy.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content_type: Option<String>,
-    /// With `cid`: the attributes of the copy.
+    /// With `cid`: the attributes of the copy. For a move: attributes that replace all of the file's.
     #[serde(skip_serializing_if = "Attributes::is_empty", default)]
     pub attributes: Attributes,
     /// The name to write.

@@ -34,6 +34,9 @@ pub struct PagedFile {
     /// Whether the file must not exist.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub if_absent: bool,
+    /// Whether it keeps the content of the version `if_match`, and only gets this type and these attributes. Its `size` is then 0.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub keeps_content: bool,
 }
 
 impl PagedFile {
@@ -46,6 +49,7 @@ impl PagedFile {
             attributes: Attributes::default(),
             if_match: None,
             if_absent: false,
+            keeps_content: false,
         }
     }
 }

@@ -3,6 +3,7 @@
 use kepler_api::{Durability, Receipt};
 use kepler_catalog::command::Precondition;
 use kepler_catalog::relocation::{Refusal, Relocation};
+use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
@@ -22,10 +23,27 @@ pub struct Rename {
     /// What must hold of the new name.
     pub precondition: Precondition,
     pub durability: Durability,
+    /// If given, they replace the file's attributes.
+    pub attributes: Option<Attributes>,
+}
+
+impl Rename {
+    /// An unconditional move of the head, with the default durability.
+    pub fn new(from: Name, to: Name) -> Self {
+        Self {
+            from,
+            version: None,
+            to,
+            precondition: Precondition::None,
+            durability: Durability::Quorum,
+            attributes: None,
+        }
+    }
 }
 
 /// Moves the head of a name.
-pub fn rename(Rename { from, version, to, precondition, durability }: Rename) -> Procedure<Receipt> {
+pub fn rename(request: Rename) -> Procedure<Receipt> {
+    let Rename { from, version, to, precondition, durability, attributes } = request;
     Procedure::new(async move |calls| {
         for _ in 0..ATTEMPTS {
             let mut live = calls.perform(Call::Read(from.clone())).await?.into_versions();
@@ -33,11 +51,14 @@ pub fn rename(Rename { from, version, to, precondition, durability }: Rename) ->
             if !live.is_empty() && version.is_some_and(|dot| live.iter().all(|other| other.dot != dot)) {
                 return Err(Failure::NoSuchFile(from, version.map(Box::new)).into());
             }
-            let relocation =
+            let mut relocation =
                 Relocation::new(&live, from == to, durability).map_err(|refusal| match refusal {
                     Refusal::NotFound => Failure::NoSuchFile(from.clone(), None),
                     Refusal::Conflicted => Failure::Conflicted(from.clone()),
                 })?;
+            if let (Some(content), Some(attributes)) = (&mut relocation.version.content, &attributes) {
+                content.attributes = attributes.clone();
+            }
             match calls
                 .perform(Call::Move { relocation: Box::new(relocation), to: to.clone(), precondition })
                 .await
@@ -78,9 +99,7 @@ mod tests {
 
     /// The attempts and the result of a move whose source is overwritten during its first `overwrites` attempts.
     fn moved_after(overwrites: usize) -> (usize, Result<Receipt, Error>) {
-        let (from, to, precondition) = (name("a"), name("b"), Precondition::None);
-        let mut procedure =
-            rename(Rename { from, version: None, to, precondition, durability: Durability::Quorum });
+        let mut procedure = rename(Rename::new(name("a"), name("b")));
         let (mut result, mut attempts) = (Ok(Reply::Done), 0);
         loop {
             result = match procedure.resume(Instant::ZERO, result) {

@@ -6,11 +6,17 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::chunk::{Chunk, Codec, MAX_CHUNK_BYTES};
+use crate::chunk::{Chunk, Codec, MAX_CHUNK_BYTES, SMALL_BYTES};
 
 /// Pieces below this are gathered in one buffer, so that a client that sends single bytes does not
 /// make the chunker hold a million handles.
 const SMALL_PIECE: usize = 16 << 10;
+
+/// Whether the first leaf of a file shows the file's chunk size. Otherwise it is a short leaf that an append has kept. Chunk sizes
+/// are set in MiB.
+pub const fn is_chunk_size(first_leaf: u64) -> bool {
+    first_leaf <= SMALL_BYTES as u64 || first_leaf.is_multiple_of(1 << 20)
+}
 
 /// Cuts one file.
 ///
@@ -71,6 +77,15 @@ impl Chunker {
     pub fn would_cut(&self, size: u64, is_last: bool) -> bool {
         let leaf = self.size as u64;
         self.len == 0 && (size == leaf || is_last && size < leaf)
+    }
+
+    /// Whether an append may reuse a short leaf of `size` bytes, at `offset` of a new file of `file_size` bytes.
+    ///
+    /// Such leaves lie only after the last full one, so they are merged once they fill a chunk. Small leaves are always merged,
+    /// which bounds their number.
+    pub fn may_keep_in_tail(&self, offset: u64, size: u64, file_size: u64) -> bool {
+        let tail = file_size - file_size % self.size as u64;
+        offset >= tail && size > SMALL_BYTES as u64 && (offset > 0 || !is_chunk_size(size))
     }
 
     /// Records that a stored leaf is reused as the next one. Returns `false` if a partial leaf is already buffered.

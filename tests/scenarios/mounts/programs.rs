@@ -38,11 +38,16 @@ fn start(mount: &Mount, url: &str, script: &str, step: &str, local: &Path) -> Re
 /// Runs the steps of a script, each on a new mount of another node. With `faults`, while it works the mount's node is killed and
 /// another is cut off from the third. `FULL=1` repeats that until the work is done.
 async fn run(script: &str, needs: &str, faults: bool) -> Result<()> {
+    run_with(&[], script, needs, faults).await
+}
+
+/// The same with further flags for the mounts.
+async fn run_with(flags: &[&str], script: &str, needs: &str, faults: bool) -> Result<()> {
     demand(needs)?;
     let (mut cluster, local) = (Cluster::start_apart(3, &[]).await?, tempfile::tempdir()?);
     for (step, node) in [("prepare", 1), ("work", 0), ("check", 2)] {
         let url = cluster.nodes[node].url();
-        let mount = Mount::new(&url, &["--allow-other", "--token", API_TOKEN])?;
+        let mount = Mount::new(&url, &[&["--allow-other", "--token", API_TOKEN], flags].concat())?;
         let (mut child, begun, mut outages) =
             (start(&mount, &url, script, step, local.path())?, Instant::now(), 0);
         BufReader::new(child.stdout.take().context("it has an output")?)
@@ -75,7 +80,7 @@ async fn run(script: &str, needs: &str, faults: bool) -> Result<()> {
     Ok(())
 }
 
-/// Two tests for each script.
+/// Three tests for each script.
 macro_rules! programs {
     ($($(#[$attribute:meta])* $script:ident needs $program:literal,)*) => {$(
         mod $script {
@@ -89,6 +94,12 @@ macro_rules! programs {
             #[ignore = "part of `make conformance`"]
             async fn works_undisturbed() -> anyhow::Result<()> {
                 super::run(stringify!($script), $program, false).await
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "part of `make conformance`"]
+            async fn works_with_write_back() -> anyhow::Result<()> {
+                super::run_with(&["--write-back"], stringify!($script), $program, false).await
             }
         }
     )*};

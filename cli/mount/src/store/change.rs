@@ -8,6 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use fuser::Errno;
 use kepler_protocol::api::endpoint::{DeleteFile, MoveFile, MoveFolder};
 use kepler_protocol::api::{CopyRequest, Durability, FileEntry, FolderLine, FolderRequest};
+use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::{Condition, ErrorExt as _, Failure};
 use kepler_transfer::attempts::is_outdated;
@@ -52,6 +53,18 @@ impl Store {
         Ok(head.is_some() || retry.may_have_applied)
     }
 
+    /// Deletes a name only if `seen` is still its head. A version that another client has written since stays.
+    pub async fn delete_seen(&self, name: &Name, seen: &Entry) -> Result<()> {
+        let deleting = self.own_changes.begin(ChangeKind::Delete, name);
+        match Retry::default().ask(|| self.delete_once(name, seen)).await {
+            Ok(()) => deleting.succeed(),
+            Err(error) if is_outdated(&error) => deadline::note_answer(),
+            Err(error) => return Err(error),
+        }
+        self.strays.end(name);
+        Ok(())
+    }
+
     /// Deletes the head last: once the name is free, any version under it belongs to another client.
     async fn delete_once(&self, name: &Name, head: &Entry) -> Result<()> {
         if head.conflicts > 0
@@ -67,6 +80,7 @@ impl Store {
     }
 
     /// Renames a file and returns its new entry. `known` has the last known heads of `from` and `to`, which save their lookups.
+    /// `describe` gives new attributes for the version that is moved, if it gets any.
     ///
     /// # Errors
     /// The file is missing or has conflicts, or the target exists and `replace` is false.
@@ -76,12 +90,14 @@ impl Store {
         to: &Name,
         replace: bool,
         known: [Option<Entry>; 2],
+        describe: impl Fn(&Entry) -> Result<Option<Attributes>>,
     ) -> Result<Entry> {
         let leaving = self.own_changes.begin(ChangeKind::Delete, from);
         let arriving = self.own_changes.begin(ChangeKind::Write, to);
         let mut retry = Retry::default();
         let mut races = 0;
-        let mut tried = None::<Entry>;
+        // The version of the last attempt, under its old name and under the new one.
+        let mut tried = None::<(Entry, FileEntry)>;
         // The move is conditional on both heads, so the node refuses it if either is outdated. Only a lookup deletes strays.
         let has_strays = self.strays.is_expected(from) || self.strays.is_expected(to);
         let mut guess = match known {
@@ -95,19 +111,25 @@ impl Store {
                 Some(heads) => heads,
                 None => tokio::try_join!(self.entry(from), self.entry(to))?,
             };
-            if let Some(tried) = tried.filter(|_| retry.may_have_applied)
+            if let Some((tried, moved)) = tried.filter(|_| retry.may_have_applied)
                 && here.as_ref().is_none_or(|here| !is_same(here, &tried))
             {
-                let arrived = there.filter(|there| is_same(there, &tried));
+                let arrived = there.filter(|there| is_same(there, &moved));
                 break arrived.ok_or_else(|| anyhow!("it is unknown whether {from} was moved"))?;
             }
             let here = here.ok_or_else(|| Failure::NotFound(format!("no such file: {from}")))?;
+            let attributes = describe(&here)?;
+            let moved = FileEntry {
+                attributes: attributes.clone().unwrap_or_else(|| here.attributes.clone()),
+                ..FileEntry::clone(&here)
+            };
             // The node may have seen only the new name from an earlier attempt, and not yet the tombstone.
-            let is_ours = |there: &Entry| retry.may_have_applied && is_same(there, &here);
+            let is_ours = |there: &Entry| retry.may_have_applied && is_same(there, &moved);
             ensure!(replace || there.as_ref().is_none_or(is_ours), Failure::Exists(format!("{to} is there")));
             let request = CopyRequest {
                 from: Some(from.clone()),
                 version: Some(here.etag.trim_matches('"').to_owned()),
+                attributes: attributes.unwrap_or_default(),
                 ..CopyRequest::new(to.clone())
             };
             let client = self.client.get();
@@ -115,7 +137,7 @@ impl Store {
             match deadline::limit(Duration::ZERO, call.send()).await {
                 Ok(receipt) => {
                     deadline::note_answer();
-                    let FileEntry { content_type, attributes, .. } = FileEntry::clone(&here);
+                    let FileEntry { content_type, attributes, .. } = moved;
                     break Arc::new(FileEntry { content_type, attributes, ..entry_of(receipt) });
                 }
                 // A conflict that was not there a moment ago may be a stray.
@@ -124,7 +146,7 @@ impl Store {
                 }
                 Err(error) => retry.after(error).await?,
             }
-            tried = Some(here);
+            tried = Some((here, moved));
         };
         leaving.succeed();
         arriving.succeed();

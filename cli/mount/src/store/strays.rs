@@ -97,6 +97,11 @@ impl Strays {
         self.all.lock().iter().any(|stray| stray.name == *name)
     }
 
+    /// Whether a stray may surface under a name with this prefix.
+    pub fn is_expected_within(&self, prefix: &str) -> bool {
+        self.all.lock().iter().any(|stray| stray.name.as_str().starts_with(prefix))
+    }
+
     /// Whether a version is a stray that should be deleted. `is_alone` means that it is the name's only live version.
     pub fn should_delete(
         &self,

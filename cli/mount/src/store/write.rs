@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow};
+use bytes::Bytes;
 use indicatif::ProgressBar;
 use kepler_protocol::api::endpoint::{ComposeFile, CopyBody, CopyFile, CreateFolder};
 use kepler_protocol::api::{
@@ -19,7 +20,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::{Effect, ErrorExt as _};
 use kepler_transfer::Remote;
 use kepler_transfer::attempts::{Attempts, Base, Channel, SuccessfulWrite, Write, is_outdated};
-use kepler_transfer::upload::{Change, LARGE, Request, Source, Upload, content_type};
+use kepler_transfer::upload::{Change, LARGE, Pages, Request, Source, Turn, Upload, content_type};
 
 use super::own_changes::ChangeKind;
 use super::{Entry, Store};
@@ -46,12 +47,18 @@ pub struct Draft<'a> {
     pub size: u64,
     pub attributes: Attributes,
     pub content: Content<'a>,
+    /// With them, a small write shares its request with others.
+    pub pages: Option<&'a Arc<Pages>>,
 }
 
 /// Where the bytes of a [`Draft`] come from.
 pub enum Content<'a> {
     /// An empty file, a link or a folder's marker.
     Empty,
+    /// A small file as a whole.
+    Bytes(Bytes),
+    /// Those of the base.
+    Unchanged,
     /// These ranges are in a local file, and the rest in the base.
     Changed(&'a Path, Vec<Range<u64>>),
     /// Stored content with this root CID.
@@ -69,7 +76,12 @@ impl Store {
         let writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
         let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
         let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
-        let mut writer = Writer { store: self, draft: &draft, retry: Retry::default() };
+        // The caller has its locks by now. Waiting for one with a turn could deadlock.
+        let turn = match draft.pages {
+            Some(pages) => Some(interruptible(pages.turn()).await?),
+            None => None,
+        };
+        let mut writer = Writer { store: self, draft: &draft, turn, retry: Retry::default() };
         let SuccessfulWrite { receipt, strays } = attempts.settle(&mut write, &mut writer).await?;
         writing.succeed();
         self.strays.add(&draft.name, strays, false);
@@ -93,7 +105,8 @@ impl Store {
     ) -> Result<Entry> {
         let is_new = base.is_none();
         let mut attempts = Attempts::default();
-        let draft = Draft { name: name.clone(), base, size: 0, attributes, content: Content::Empty };
+        let draft =
+            Draft { name: name.clone(), base, size: 0, attributes, content: Content::Empty, pages: None };
         let written = self.write(draft, &mut attempts).await;
         if is_new {
             // A failed create must not surface later: a program never deletes a lock file that it failed to create.
@@ -108,8 +121,14 @@ impl Store {
     /// The chunks are gone, or the key may not copy by CID.
     pub async fn copy(&self, from: &FileEntry, name: Name) -> Result<Entry> {
         let attributes = from.attributes.clone();
-        let draft =
-            Draft { name, base: None, size: from.size, attributes, content: Content::Stored(from.cid) };
+        let draft = Draft {
+            name,
+            base: None,
+            size: from.size,
+            attributes,
+            content: Content::Stored(from.cid),
+            pages: None,
+        };
         self.write(draft, &mut Attempts::default()).await
     }
 
@@ -137,6 +156,7 @@ pub(super) fn entry_of(Receipt { name, cid, size, created_at, version, .. }: Rec
 struct Writer<'a> {
     store: &'a Store,
     draft: &'a Draft<'a>,
+    turn: Option<Arc<Turn>>,
     retry: Retry,
 }
 
@@ -147,6 +167,8 @@ impl Writer<'_> {
             content_type: media_type(write, name),
             condition: write.condition(),
             attributes: write.attributes.clone(),
+            turn: self.turn.clone(),
+            keeps_tail: true,
             ..Upload::new(source, name.clone())
         };
         let bar = ProgressBar::hidden();
@@ -222,7 +244,7 @@ impl Channel for Writer<'_> {
     async fn send(&self, write: &Write) -> Result<Receipt> {
         let name = &self.draft.name;
         let sent = match &self.draft.content {
-            Content::Empty if name.is_folder() => {
+            Content::Empty if name.is_folder() && self.turn.is_none() => {
                 let folder = NewFolder { name: name.clone(), attributes: write.attributes.clone() };
                 let client = self.store.client.get();
                 let call = client.call_with(CreateFolder, &folder).condition(&write.condition());
@@ -230,6 +252,14 @@ impl Channel for Writer<'_> {
             }
             Content::Empty => {
                 deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, Change::Whole)).await
+            }
+            Content::Bytes(bytes) => {
+                let upload = self.upload(write, Source::Bytes(bytes.clone()), Change::Whole);
+                deadline::limit(Duration::from_secs(self.draft.size / MIN_UPLOAD_RATE), upload).await
+            }
+            Content::Unchanged => {
+                let change = Change::Attributes { size: self.draft.size };
+                deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, change)).await
             }
             Content::Changed(file, ranges) => self.upload_ranges(write, file, ranges).await,
             Content::StartOf(origin) => self.compose(write, origin).await,

@@ -218,3 +218,24 @@ fn the_journal_is_capped() {
     let settled = block_on(Attempts::default().settle(&mut write, &mut cluster)).unwrap();
     assert_eq!(settled.strays.len(), MAX_UNANSWERED);
 }
+
+#[test]
+fn a_resumed_series_recognizes_an_attempt_that_its_journal_lacks() {
+    let write = |attempts: &mut Attempts, cluster: &mut Cluster| {
+        let mut write =
+            Write { base: Base::Content(None), attributes: Attributes::default(), marked_size: Some(4) };
+        block_on(attempts.settle(&mut write, cluster))
+    };
+    let mut killed = Attempts::default();
+    killed.begin_series();
+    let mut saved = killed.clone();
+    let mut cluster = Cluster::new(None, &[]);
+    write(&mut killed, &mut cluster).unwrap();
+
+    let mut another = Attempts::default();
+    another.begin_series();
+    another.resume_series(4);
+    assert!(write(&mut another, &mut cluster).is_err(), "equal bytes prove nothing");
+    saved.resume_series(4);
+    assert!(write(&mut saved, &mut cluster).unwrap().strays.is_empty(), "it would delete its own write");
+}

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use self::sender::{LARGEST_PAGE, PAGES_AT_ONCE, QueuedFile};
-use super::{Change, Request, Source, Upload};
+use super::{Change, Request, Source};
 
 /// The uploads that a command has to run at once to fill its pages.
 pub const PAGED_UPLOADS: usize = (PAGES_AT_ONCE + 2) * LARGEST_PAGE;
@@ -79,7 +79,8 @@ impl Pages {
     /// The bytes of a request that a page can carry.
     async fn content(&self, request: Request<'_>) -> Option<Bytes> {
         let Request { upload, change, snapshot, .. } = request;
-        if !self.are_open() || !matches!(change, Change::Whole) || upload.durability != self.durability {
+        let is_partial = matches!(change, Change::Append { .. } | Change::Ranges { .. });
+        if !self.are_open() || is_partial || upload.durability != self.durability {
             return None;
         }
         if upload.lacks_room {
@@ -116,7 +117,7 @@ impl Turn {
             return None;
         }
         let content = self.pages.content(request).await?;
-        let entry = serde_json::to_vec(&index_entry(request.upload, content.len())).ok()?;
+        let entry = serde_json::to_vec(&index_entry(request, content.len())).ok()?;
         let room = self.pages.room.acquire_many(content.len() as u32).await.ok()?;
         let (reply, outcome) = oneshot::channel();
         self.pages.queue.send(QueuedFile { entry, content, reply }).await.ok()?;
@@ -134,7 +135,7 @@ impl Turn {
     }
 }
 
-fn index_entry(upload: &Upload, size: usize) -> PagedFile {
+fn index_entry(Request { upload, change, .. }: Request<'_>, size: usize) -> PagedFile {
     let if_match = match &upload.condition {
         Condition::Is(version) => Some(version.trim_matches('"').to_owned()),
         Condition::None | Condition::Absent => None,
@@ -144,5 +145,6 @@ fn index_entry(upload: &Upload, size: usize) -> PagedFile {
     entry.attributes = upload.attributes.clone();
     entry.if_match = if_match;
     entry.if_absent = upload.condition == Condition::Absent;
+    entry.keeps_content = matches!(change, Change::Attributes { .. });
     entry
 }

@@ -44,6 +44,11 @@ pub enum Change {
         /// The size of the new file.
         size: u64,
     },
+    /// The stored bytes stay, and the source is empty. The upload's condition must name their version.
+    Attributes {
+        /// The stored file's size.
+        size: u64,
+    },
 }
 
 /// A large body did not reach the node, and nothing was stored.
@@ -152,6 +157,9 @@ impl Request<'_> {
                 let at = (!ranges.is_empty()).then(|| describe_ranges(ranges));
                 client.call_streaming(PatchFile { name, at, size: Some(*size), durability }, body)
             }
+            Change::Attributes { size } => {
+                client.call_streaming(PatchFile { name, at: None, size: Some(*size), durability }, body)
+            }
             Change::Whole | Change::Ranges { .. } => {
                 client.call_streaming(PutFile { name, durability }, body)
             }
@@ -169,6 +177,9 @@ impl Request<'_> {
             && !matches!(change, Change::Append { .. })
         {
             call = call.header("Content-Type", media_type);
+        }
+        if upload.keeps_tail {
+            call = call.header("Kepler-Keep-Tail", 1);
         }
         if is_held_back {
             call = call.header("Expect", "100-continue");

@@ -146,6 +146,8 @@ pub enum ContentPiece {
         offset: u64,
         /// The length; `None` for the rest of the file, which may be empty.
         length: Option<u64>,
+        /// Whether short chunks at the end of the new file are reused too. Its CID then differs from that of a whole upload.
+        keeps_tail: bool,
     },
 }
 

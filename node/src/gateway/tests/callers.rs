@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use kepler_api::{Durability, NewUpload};
 use kepler_catalog::command::Precondition;
 use kepler_records::folder::{FolderWork, OverwritePolicy};
+use kepler_records::rename::Rename;
 use kepler_service::*;
 use kepler_types::access::{Caller, CallerId, Grant, Right};
 use kepler_types::attributes::Attributes;
@@ -82,7 +83,7 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
         copies("photos/", "inbox/p/").await,
         copies("inbox/", "photos/").await,
         services.begin_upload(new).await.is_ok(),
-        services.rename(photo.clone(), None, name("inbox/e"), none, QUORUM).await.is_ok(),
+        services.rename(Rename::new(photo.clone(), name("inbox/e"))).await.is_ok(),
         services.delete(&letter, None, none, QUORUM).await.is_ok(),
         services.delete(&photo, None, none, QUORUM).await.is_ok(),
         async { services.operator().await?.forget(BTreeSet::new(), false).await }.await.is_ok(),

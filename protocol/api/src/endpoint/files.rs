@@ -5,7 +5,7 @@ use kepler_types::name::Name;
 
 use super::operation::{
     ATTRIBUTES, CONSISTENCY, CONTENT_TYPE, DISPOSITION, ETAG, FILE_HEADERS, IF_ABSENT, IF_CHANGED, IF_MATCH,
-    RANGE, RECEIPT_HEADERS, SCOPE, SYNC_REPORT,
+    KEEP_TAIL, RANGE, RECEIPT_HEADERS, SCOPE, SYNC_REPORT,
 };
 use super::{Form, Json, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
@@ -101,7 +101,7 @@ endpoint! {
         pub durability: Durability,
     }
     Patch "/v1/files/{name}": Raw => Json<api::Receipt>,
-    headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT],
+    headers: &[CONTENT_TYPE, ATTRIBUTES, KEEP_TAIL, IF_MATCH, IF_ABSENT],
     response_headers: RECEIPT_HEADERS,
     success: "The new version is stored at the requested durability.",
 }

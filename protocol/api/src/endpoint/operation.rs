@@ -163,6 +163,11 @@ pub(super) const ATTRIBUTES: Header = Header {
     doc: "The attributes to store with the file, encoded like a query string.",
 };
 
+pub(super) const KEEP_TAIL: Header = Header {
+    name: "Kepler-Keep-Tail",
+    doc: "`1`: reuse the short chunks at the file's end, so that an append stores little. The CID then differs from a PUT's.",
+};
+
 pub(super) const IF_MATCH: Header =
     Header { name: "If-Match", doc: "The ETag that the file must have, or `*` if it only has to exist." };
 

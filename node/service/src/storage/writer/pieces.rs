@@ -1,7 +1,7 @@
 //! Cuts a file into leaves. Its pieces are bytes from a client and ranges of stored files.
 //!
 //! A file is cut where a single PUT of the same bytes would cut it, so that it gets the same CID. A stored leaf that already
-//! has those boundaries is reused; only the rest is read and cut again.
+//! has those boundaries is reused; only the rest is read and cut again. On request, short leaves at the end are reused too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_types::chunk::{Chunk, Codec, MAX_CHUNK_BYTES};
-use kepler_types::chunker::{Chunker, Leaf};
+use kepler_types::chunker::{Chunker, Leaf, is_chunk_size};
 use kepler_types::file_meta::pinned;
 use kepler_types::manifest::{LeafRead, Walk};
 use kepler_types::name::Name;
@@ -52,6 +52,8 @@ struct Part {
     /// Where it ends; `None` where all leaves stay as they are, whatever their size.
     end: Option<u64>,
     size: u64,
+    /// As in [`ContentPiece::Part`].
+    keeps_tail: bool,
 }
 
 /// The pieces of a file, with their stored sources looked up.
@@ -64,6 +66,10 @@ pub(super) struct Pieces {
     bytes: Bytes,
     /// The stored leaf that was read last. A patch may take a thousand ranges of one.
     last_read: Option<Chunk>,
+    /// The size of the leaves so far.
+    offset: u64,
+    /// What [`Self::size`] was at the start.
+    planned_size: u64,
 }
 
 impl Pieces {
@@ -74,7 +80,7 @@ impl Pieces {
         chunk_size: usize,
     ) -> Result<Self, WriteError> {
         let finding = pieces.into_iter().map(async |piece| {
-            let (from, offset, length) = match piece {
+            let (from, offset, length, keeps_tail) = match piece {
                 ContentPiece::Bytes(body) => return Ok::<_, WriteError>(ResolvedPiece::Bytes(0, body)),
                 ContentPiece::Announced(bytes, body) => return Ok(ResolvedPiece::Bytes(bytes, body)),
                 ContentPiece::Whole(from) => {
@@ -84,7 +90,7 @@ impl Pieces {
                         None,
                     )?)));
                 }
-                ContentPiece::Part { from, offset, length } => (from, offset, length),
+                ContentPiece::Part { from, offset, length, keeps_tail } => (from, offset, length, keeps_tail),
             };
             let original = originals.find(from).await?;
             let size = original.content.size;
@@ -92,11 +98,10 @@ impl Pieces {
                 Some(length) => (offset, offset.saturating_add(length)),
                 None => (offset.min(size), size),
             };
-            Ok(ResolvedPiece::Part(Box::new(Part::new(original, offset, Some(end))?)))
+            Ok(ResolvedPiece::Part(Box::new(Part { keeps_tail, ..Part::new(original, offset, Some(end))? })))
         });
         let rest: Vec<ResolvedPiece> =
             stream::iter(finding).buffered(LOOKED_UP_AT_ONCE).try_collect().await?;
-        // All leaves of a file but the last have the size of the first.
         let cut = rest.iter().find_map(|found| match found {
             ResolvedPiece::Part(part) if part.end.is_some() => {
                 (part.original.content.root.codec() == Codec::DagPb).then_some(&part.original)
@@ -107,7 +112,8 @@ impl Pieces {
             Some(original) => Part::new(original.clone(), 0, Some(1))?.next(originals).await?,
             None => None,
         };
-        let chunk_size = first.map_or(chunk_size, |leaf| leaf.size as usize);
+        let chunk_size =
+            first.filter(|leaf| is_chunk_size(leaf.size)).map_or(chunk_size, |leaf| leaf.size as usize);
         Ok(Self::new(originals, rest, chunk_size))
     }
 
@@ -119,13 +125,17 @@ impl Pieces {
     }
 
     fn new(originals: &Arc<Originals>, pieces: Vec<ResolvedPiece>, chunk_size: usize) -> Self {
-        Self {
+        let mut new = Self {
             originals: originals.clone(),
             chunker: Some(Chunker::new(chunk_size)),
             rest: pieces.into(),
             bytes: Bytes::new(),
             last_read: None,
-        }
+            offset: 0,
+            planned_size: 0,
+        };
+        new.planned_size = new.size();
+        new
     }
 
     fn sources(&self) -> impl Iterator<Item = &Original> {
@@ -196,7 +206,9 @@ impl Pieces {
     pub(super) fn leaves(self, reader: PacedReader) -> impl Stream<Item = Result<Next, WriteError>> + Send {
         stream::try_unfold((self, reader), |(mut pieces, mut reader)| async move {
             reader.end_turn();
-            Ok(pieces.next(&mut reader).await?.map(|next| (next, (pieces, reader))))
+            let Some(next) = pieces.next(&mut reader).await? else { return Ok(None) };
+            pieces.offset += next.size() as u64;
+            Ok(Some((next, (pieces, reader))))
         })
     }
 
@@ -217,7 +229,9 @@ impl Pieces {
                     Some(leaf) => {
                         let fits = part.end.is_none_or(|end| {
                             let is_last = is_last && leaf.offset + leaf.size == end;
-                            leaf.take == leaf.size && chunker.would_cut(leaf.size, is_last)
+                            let stays_short = part.keeps_tail
+                                && chunker.may_keep_in_tail(self.offset, leaf.size, self.planned_size);
+                            leaf.take == leaf.size && (stays_short || chunker.would_cut(leaf.size, is_last))
                         });
                         if fits && chunker.keep() {
                             let of = part.original.version.clone();
@@ -249,7 +263,7 @@ impl Part {
         let size = range.end.saturating_sub(range.start);
         let walk = Walk::new(root, original.content.size, range);
         let walk = walk.map_err(WriteError::InvalidRange)?;
-        Ok(Self { original, walk, end, size })
+        Ok(Self { original, walk, end, size, keeps_tail: false })
     }
 
     /// The next leaf.

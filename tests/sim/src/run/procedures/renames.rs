@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_catalog::seen::Seen;
 use kepler_records::history::Folder;
@@ -65,7 +64,7 @@ impl<P: Process> Run<P> {
             self.on_any_node(Duration::from_millis(100), |run, host| run.perform(host, read, |_, _| {}));
         }
         let (to, precondition) = (name_in(&folder, number + 1), Precondition::None);
-        let request = Rename { from, version: None, to, precondition, durability: Durability::Quorum };
+        let request = Rename { precondition, ..Rename::new(from, to) };
         self.drive(host, rename(request), move |run, moved| {
             if moved.is_ok() && number + 1 < RENAMES {
                 run.rename_on(host, folder, number + 1);

@@ -1,0 +1,223 @@
+//! The records by which the next mount finishes this one's changes: one file for each change, of which the last line counts.
+//!
+//! A deferred change is appended without an fsync, which is enough if the mount is killed. After a power cut, its line may have
+//! reached the disk without its bytes. So the line is stamped, and a later boot trusts it only if a *checkpoint* has synced the
+//! file system since.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use anyhow::{Context as _, Result};
+use kepler_transfer::attempts::random_id;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::state;
+
+/// It has the number of the last line that a checkpoint covers.
+const CHECKPOINT_FILE: &str = "checkpoint.json";
+
+/// A record with more lines is written anew.
+const MAX_LINES: usize = 64;
+
+#[derive(Serialize, Deserialize)]
+struct Stamp {
+    boot: String,
+    number: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Line<T> {
+    #[serde(flatten)]
+    record: T,
+    /// `None` if it was synced with its bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stamp: Option<Stamp>,
+}
+
+/// A record that an earlier mount has left.
+pub enum Recovered<T> {
+    Intact(T),
+    /// A power cut may have lost its bytes. It is `None` if no line can be read.
+    Unsynced(Option<T>),
+}
+
+/// The records in a mount's state folder.
+pub struct Journal {
+    pub folder: PathBuf,
+    boot: String,
+    /// The number of the last line.
+    last: AtomicU64,
+    /// The number of the last line that a checkpoint covers, or is about to.
+    checkpoint: AtomicU64,
+}
+
+impl Journal {
+    pub fn open(folder: &Path) -> Result<Arc<Self>> {
+        // Without the kernel's id, every start counts as a new boot.
+        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| random_id());
+        Self::open_in_boot(folder, boot.trim())
+    }
+
+    fn open_in_boot(folder: &Path, boot: &str) -> Result<Arc<Self>> {
+        let checkpoint: u64 = state::load(&folder.join(CHECKPOINT_FILE))?.unwrap_or(0);
+        Ok(Arc::new(Self {
+            folder: folder.to_owned(),
+            boot: boot.to_owned(),
+            last: checkpoint.into(),
+            checkpoint: checkpoint.into(),
+        }))
+    }
+
+    /// A record with a new id, which has no file yet.
+    pub fn new_record(self: &Arc<Self>, extension: &str) -> RecordFile {
+        let path = self.folder.join(random_id()).with_extension(extension);
+        RecordFile { journal: Arc::clone(self), path, first: None, lines: 0 }
+    }
+
+    /// Reads the records with this extension.
+    pub fn load<T: DeserializeOwned>(
+        self: &Arc<Self>,
+        extension: &str,
+    ) -> Result<Vec<(RecordFile, Recovered<T>)>> {
+        let mut records = Vec::new();
+        for entry in fs::read_dir(&self.folder)? {
+            let path = entry?.path();
+            let stem = path.file_stem().unwrap_or_default().as_encoded_bytes();
+            if path.extension().is_none_or(|own| own != extension) || !stem.iter().all(u8::is_ascii_hexdigit)
+            {
+                continue;
+            }
+            let text = match fs::read(&path) {
+                // A mount that is ending has published it.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                text => text.with_context(|| format!("read {}", path.display()))?,
+            };
+            let lines = text
+                .split(|byte| *byte == b'\n')
+                .filter_map(|line| serde_json::from_slice::<Line<T>>(line).ok());
+            let (trusted, mut unsynced): (Vec<_>, Vec<_>) =
+                lines.partition(|line| self.trusts(line.stamp.as_ref()));
+            let numbers =
+                || trusted.iter().chain(&unsynced).map(|line| line.stamp.as_ref().map_or(0, |it| it.number));
+            self.last.fetch_max(numbers().max().unwrap_or(0), Ordering::SeqCst);
+            let first = Some(numbers().min().unwrap_or(0));
+            let file = RecordFile { journal: Arc::clone(self), path, first, lines: trusted.len() };
+            records.push(match trusted.into_iter().next_back() {
+                Some(line) => (file, Recovered::Intact(line.record)),
+                None => (file, Recovered::Unsynced(unsynced.pop().map(|line| line.record))),
+            });
+        }
+        Ok(records)
+    }
+
+    fn trusts(&self, stamp: Option<&Stamp>) -> bool {
+        stamp.is_none_or(|stamp| {
+            stamp.boot == self.boot || stamp.number <= self.checkpoint.load(Ordering::SeqCst)
+        })
+    }
+
+    /// Makes all lines so far survive a power cut. It blocks.
+    pub fn checkpoint(&self) -> io::Result<()> {
+        let number = self.last.load(Ordering::SeqCst);
+        if self.checkpoint.fetch_max(number, Ordering::SeqCst) < number {
+            rustix::fs::syncfs(File::open(&self.folder)?)?;
+            state::save(&self.folder.join(CHECKPOINT_FILE), &number)?;
+        }
+        Ok(())
+    }
+}
+
+/// The file of one record. It stays when this is dropped.
+pub struct RecordFile {
+    journal: Arc<Journal>,
+    path: PathBuf,
+    /// The number of its oldest line, which is 0 for a synced one. `None` while there is no file.
+    first: Option<u64>,
+    lines: usize,
+}
+
+impl RecordFile {
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub const fn exists(&self) -> bool {
+        self.first.is_some()
+    }
+
+    /// Replaces the record durably.
+    pub fn save(&mut self, record: &impl Serialize) -> io::Result<()> {
+        state::save(&self.path, record)?;
+        (self.first, self.lines) = (Some(0), 1);
+        Ok(())
+    }
+
+    /// Replaces the record without waiting for the disk.
+    pub fn append(&mut self, record: &impl Serialize) -> io::Result<()> {
+        let number = self.journal.last.fetch_add(1, Ordering::SeqCst) + 1;
+        let line = Line { record, stamp: Some(Stamp { boot: self.journal.boot.clone(), number }) };
+        if self.lines >= MAX_LINES {
+            state::save(&self.path, &line)?;
+            self.lines = 1;
+            return Ok(());
+        }
+        // The line break comes first, because the line before may be cut off.
+        let mut text = vec![b'\n'];
+        serde_json::to_writer(&mut text, &line)?;
+        let mut file = File::options().append(true).create(true).open(&self.path)?;
+        self.first.get_or_insert(number);
+        self.lines += 1;
+        file.write_all(&text)
+    }
+
+    /// Removes the record, so that no later mount acts on it.
+    pub fn remove(&mut self) -> io::Result<()> {
+        let Some(first) = self.first else { return Ok(()) };
+        fs::remove_file(&self.path)?;
+        (self.first, self.lines) = (None, 0);
+        if first <= self.journal.checkpoint.load(Ordering::SeqCst) {
+            state::sync_folder_of(&self.path)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// What a mount in this boot finds of the only record.
+    fn found(folder: &Path, boot: &str) -> Result<(bool, Value)> {
+        Ok(match Journal::open_in_boot(folder, boot)?.load::<Value>("json")?.remove(0).1 {
+            Recovered::Intact(record) => (true, record["size"].clone()),
+            Recovered::Unsynced(record) => (false, record.unwrap_or_default()["size"].clone()),
+        })
+    }
+
+    #[test]
+    fn after_a_power_cut_only_what_a_checkpoint_covers_is_trusted() -> Result<()> {
+        let place = tempfile::tempdir()?;
+        let journal = Journal::open_in_boot(place.path(), "first")?;
+        let mut file = journal.new_record("json");
+        file.append(&json!({ "size": 1 }))?;
+        assert_eq!(found(place.path(), "first")?, (true, json!(1)));
+        assert_eq!(found(place.path(), "second")?, (false, json!(1)));
+
+        journal.checkpoint()?;
+        File::options().append(true).open(file.path())?.write_all(b"\n{\"cut off")?;
+        file.append(&json!({ "size": 2 }))?;
+        assert_eq!(found(place.path(), "first")?, (true, json!(2)));
+        assert_eq!(found(place.path(), "second")?, (true, json!(1)));
+
+        (3..=2 * MAX_LINES).try_for_each(|size| file.append(&json!({ "size": size })))?;
+        assert_eq!(found(place.path(), "first")?, (true, json!(2 * MAX_LINES)));
+        assert!(fs::read_to_string(file.path())?.lines().count() <= MAX_LINES);
+        Ok(())
+    }
+}

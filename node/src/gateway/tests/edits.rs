@@ -1,0 +1,88 @@
+//! The writes that a mount saves requests and room with: appends that keep a file's tail, and changes of attributes alone.
+
+use std::collections::BTreeMap;
+
+use kepler_http::Config;
+use serde_json::{Value, json};
+
+use super::client::{Gateway, p};
+use super::node::TestNode;
+
+const MIB: usize = 1 << 20;
+
+async fn start() -> Gateway {
+    Gateway::on(TestNode::ready_with(&[("CHUNK_SIZE_MB", "1")]).await, Config::default()).await
+}
+
+fn noise(seed: usize, size: usize) -> Vec<u8> {
+    let mut bytes = vec![0; size];
+    fastrand::Rng::with_seed(seed as u64).fill(&mut bytes);
+    bytes
+}
+
+async fn head(gateway: &Gateway, name: &str) -> Value {
+    gateway.get(&format!("/v1/stat/{name}")).await.json()["versions"][0].clone()
+}
+
+#[tokio::test]
+async fn an_append_that_keeps_the_tail_stores_about_what_it_adds() {
+    let gateway = start().await;
+    let mut text = noise(0, 900_000);
+    gateway.put("/v1/files/log", &text).await;
+    let mut chunks = BTreeMap::new();
+    let mut append = async |header: &str, bytes: Vec<u8>| {
+        let patch = format!("PATCH /v1/files/log?at={} HTTP/1.1{header}", text.len());
+        let receipt = gateway.send(&patch, &bytes).await.json();
+        text.extend(bytes);
+        let stat = gateway.get("/v1/stat/log").await.json();
+        let size_of = |chunk: &Value| (chunk["cid"].to_string(), chunk["size"].as_u64().unwrap() as usize);
+        chunks.extend(stat["chunks"].as_array().unwrap().iter().map(size_of));
+        (receipt, text.clone(), chunks.values().sum::<usize>())
+    };
+    // It passes the end of the first chunk.
+    let mut last = None;
+    for number in 1..=12 {
+        last = Some(append("\r\nKepler-Keep-Tail: 1", noise(number, 25_000)).await);
+    }
+    let (receipt, text, stored) = last.unwrap();
+    assert!(gateway.get("/v1/files/log").await.body == text);
+    assert!(stored < 3 * MIB, "twelve rewrites of the last chunk take 6 MiB, and these took {stored}");
+    assert_ne!(receipt["cid"], gateway.put("/v1/files/whole", &text).await.json()["cid"]);
+
+    let (receipt, text, _) = append("", b"line".to_vec()).await;
+    assert_eq!(receipt["cid"], gateway.put("/v1/files/whole", &text).await.json()["cid"]);
+}
+
+#[tokio::test]
+async fn a_kept_first_chunk_is_not_taken_for_the_chunk_size() {
+    let gateway = start().await;
+    let mut text = noise(0, 100_000);
+    gateway.put("/v1/files/log", &text).await;
+    for (number, header) in ["\r\nKepler-Keep-Tail: 1", ""].into_iter().enumerate() {
+        let added = noise(number + 1, 150_000);
+        gateway.send(&format!("PATCH /v1/files/log HTTP/1.1{header}"), &added).await;
+        text.extend(added);
+    }
+    assert_eq!(head(&gateway, "log").await["cid"], gateway.put("/v1/files/whole", &text).await.json()["cid"]);
+}
+
+#[tokio::test]
+async fn a_page_and_a_move_change_attributes_and_keep_the_content() {
+    let gateway = start().await;
+    let first = gateway.put("/v1/files/a", "text").await.json();
+    let page = async |file: Value| gateway.post("/v1/pages", &format!("{}\n", json!([file]))).await;
+    let mut file = json!({ "name": "a", "size": 0, "keeps_content": true, "attributes": { "mode": "600" } });
+    assert_eq!(page(file.clone()).await.problem(), p(400, "bad-parameter"));
+    file["if_match"] = first["version"].clone();
+    assert_eq!(page(file.clone()).await.json()["files"][0]["stored"]["cid"], first["cid"]);
+    assert_eq!(head(&gateway, "a").await["attributes"], json!({ "mode": "600" }));
+    assert_eq!(page(file).await.json()["files"][0]["failed"]["status"], 412);
+
+    let attributes = json!({ "mode": "640", "mtime": "2020-01-01T00:00:00Z" });
+    let moved = gateway
+        .post("/v1/move", &json!({ "from": "a", "to": "b", "attributes": attributes }).to_string())
+        .await;
+    assert_eq!(moved.json()["cid"], first["cid"]);
+    assert_eq!(head(&gateway, "b").await["attributes"], attributes);
+    assert_eq!(gateway.get("/v1/files/a").await.status, 404);
+}

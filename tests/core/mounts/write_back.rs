@@ -1,0 +1,88 @@
+//! `--write-back`: pages carry the writes, and nothing is removed from the store before the earlier writes are in it.
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+
+use anyhow::{Result, ensure};
+use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::mount::Mount;
+use kepler_tests::relay::Relay;
+use kepler_tests::situations::for_member;
+use serde_json::json;
+
+use super::requests::take;
+
+async fn names(node: &Node) -> Result<Vec<String>> {
+    Ok(node.list().await?.iter().map(|file| file.name.to_string()).collect())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tree_takes_few_requests_and_is_stored_when_the_mount_has_ended() -> Result<()> {
+    const FILES: usize = 300;
+    let cluster = for_member(1).await?;
+    let node = &cluster.nodes[0];
+    let relay = Relay::start(&cluster.nodes).await?;
+    let mut mount = Mount::of_member(node, &relay.only(), &["--write-back"])?;
+    take(&relay);
+    for number in 0..FILES {
+        let folder = mount.path(&format!("tree/{}", number / 10));
+        fs::create_dir_all(&folder)?;
+        fs::write(folder.join("draft"), number.to_string())?;
+        fs::rename(folder.join("draft"), folder.join(number.to_string()))?;
+    }
+    ensure!(fs::read_dir(mount.path("tree/29"))?.count() == 10);
+    ensure!(mount.unmount()?);
+    let sent = take(&relay);
+    ensure!(sent.len() < FILES, "{sent:#?}");
+    ensure!(names(node).await?.len() == FILES + 31 && node.get("tree/29/299").await? == "299");
+
+    mount.start(&relay.only(), &["--write-back"])?;
+    fs::remove_dir_all(mount.path("tree"))?;
+    ensure!(fs::read_dir(mount.path(""))?.count() == 0 && !mount.path("tree").try_exists()?);
+    fs::write(mount.path("tree"), "a file")?;
+    File::open(mount.path("tree"))?.sync_all()?;
+    ensure!(names(node).await? == ["tree"] && mount.status()? == "all changes are uploaded\n");
+    mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_a_full_quota_nothing_is_deleted_or_replaced_until_the_earlier_writes_are_stored() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    let url = node.url();
+    for name in ["a", "edited", "saved"] {
+        node.put(&format!("small/{name}"), "stored").await?;
+    }
+    let quota = format!("{url}/v1/quotas/small/");
+    node.client().put(&quota).json(&json!({ "bytes": 100 })).send().await?.error_for_status()?;
+    let mut mount = Mount::new(&url, &["small", "--write-back"])?;
+    fs::write(mount.path("b"), [b'b'; 200])?;
+    fs::remove_file(mount.path("a"))?;
+    fs::remove_file(mount.path("edited"))?;
+    fs::write(mount.path("draft"), "new")?;
+    fs::rename(mount.path("draft"), mount.path("saved"))?;
+    for name in ["", "b", "saved"] {
+        let synced = File::open(mount.path(name))?.sync_all();
+        ensure!(synced.is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded), "{name}");
+    }
+    ensure!(
+        mount.status()?.contains("quota") && mount.status()?.contains("deletes wait"),
+        "{}",
+        mount.status()?
+    );
+
+    mount.kill();
+    mount.start(&url, &["small", "--write-back"])?;
+    ensure!(!mount.path("a").try_exists()? && fs::read(mount.path("saved"))? == b"new");
+    ensure!(!mount.unmount()? && mount.status()?.contains("4 files"), "{}", mount.status()?);
+    ensure!(node.get("small/a").await? == "stored" && node.get("small/saved").await? == "stored");
+
+    // Another machine's later save survives the delete. A mount without the flag finishes too.
+    node.put("small/edited", "theirs").await?;
+    node.client().delete(&quota).send().await?.error_for_status()?;
+    mount.start(&url, &["small"])?;
+    mount.end()?;
+    ensure!(names(node).await? == ["small/b", "small/edited", "small/saved"]);
+    ensure!(node.get("small/saved").await? == "new" && node.get("small/edited").await? == "theirs");
+    Ok(())
+}
