@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""`tests/benches/rivals mounts`: measures `kepler mount`, beside s3fs and `rclone mount` of SeaweedFS if they are available.
+"""`tests/benches/rivals mounts`: measures `kepler mount`, beside `weed mount`, s3fs and `rclone mount` of SeaweedFS if they are available.
 
-The mounts take turns at each row, as they ship, mounted anew with empty caches. One program works on them, and all have
-a file in their store when its close returns.
+The mounts take turns at each row, as they ship, mounted anew with empty caches. One program works on them. All but
+`--write-back` have a file in their store when its close returns, and only KeplerFS has synced it to disk.
 """
 
 import http.client
@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -22,23 +23,29 @@ from stores import BUCKET, ENVIRONMENT, KEY, SECRET, SYSTEMS, chosen_systems, ru
 
 MIB, PAGE = 1 << 20, 4096
 LARGE_MIB = setting("BENCH_LARGE_MIB", 520)
-FILES = setting("BENCH_MOUNT_FILES", 10_000)
+FILES = setting("BENCH_MOUNT_FILES", 1_000)
+LINES = 100
+CHECKOUT = Path(__file__).parents[2]
+GIT = "git -c user.name=Test -c user.email=test@example.org -c safe.directory='*'"
 # Random reads end after so many, or so many seconds.
 READS, READ_FOR = 2_000, 15
 # New in each round, so that nothing is deduplicated.
 NOISE = bytearray(MIB)
 API = "HTTP API"
+WRITE_BACK = "--write-back"
+UNTIL_STORED = "the same, until all is stored"
 
 
 @contextmanager
 def mounted(command):
-    """A new mount with a home of its own."""
+    """A new mount with a home of its own. Its path is the last argument, or the end of that if it ends in `=`."""
     with scratch_folder() as home:
         at = f"{home}/at"
         os.mkdir(at)
         keys = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWSACCESSKEYID": KEY, "AWSSECRETACCESSKEY": SECRET}
-        environment = {**ENVIRONMENT, "HOME": home, **keys}
-        with subprocess.Popen([*command, at], env=environment, stdout=sys.stderr) as process:
+        environment = {**ENVIRONMENT, "HOME": home, "TMPDIR": home, **keys}
+        arguments = [*command[:-1], command[-1] + at] if command[-1].endswith("=") else [*command, at]
+        with subprocess.Popen(arguments, env=environment, stdout=sys.stderr) as process:
             while not os.path.ismount(at):
                 assert process.poll() is None, f"{command[0]} ended"
                 time.sleep(0.05)
@@ -108,57 +115,82 @@ def read_random(source):
     return done
 
 
-def create(folder):
-    os.mkdir(f"{folder.path}/small")
-    for number in range(FILES):
-        with open(f"{folder.path}/small/{number}", "wb") as file:
-            file.write(content(number, PAGE))
-    return FILES
+def make_sources(folder: str) -> None:
+    """A tree of this project's files, with an archive and a repository of it. Each copy has bytes that nothing else has."""
+    names = run(["git", "-C", str(CHECKOUT), "ls-files", "cli", "node", "protocol", "frontend"]).splitlines()
+    for tree in ("tar", "cp", "rsync", "git"):
+        for number in range(FILES):
+            copy, index = divmod(number, len(names))
+            path = Path(folder, tree, str(copy), names[index])
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes((CHECKOUT / names[index]).read_bytes() + os.urandom(8).hex().encode())
+    script = f"tar cf tree.tar -C tar . && cd git && git init -q && git add -Af && {GIT} commit -qm tree && git gc -q"
+    subprocess.run(script, shell=True, cwd=folder, env=ENVIRONMENT, check=True)
 
 
-def list_long(folder):
-    assert sum(entry.stat().st_size for entry in os.scandir(f"{folder.path}/small")) == FILES * PAGE
-    return FILES
+def program(script: str, sources: str, count: int = FILES) -> Callable[[Folder], int]:
+    """A load that runs a shell script in the mount, and handles `count` things."""
+
+    def work(folder: Folder) -> int:
+        environment = {**ENVIRONMENT, "SOURCES": sources}
+        subprocess.run(["sh", "-ec", script], cwd=folder.path, env=environment, stdout=subprocess.DEVNULL, check=True)
+        return count
+
+    return work
 
 
-def read_small(source):
-    for number in range(FILES):
-        with source.open(f"small/{number}") as file:
-            assert file.read() == content(number, PAGE)
-    return FILES
+def tree_loads(sources: str) -> list[dict[str, Callable[[Folder], int]]]:
+    """Groups of loads. The first of each stores what the others need."""
+    rsync = "rsync -a --no-o --no-g $SOURCES/rsync/ rsync"
+    groups = [
+        {
+            f"`tar x` of {FILES:,} source files, files a second": "mkdir tar; tar xf $SOURCES/tree.tar --no-same-owner -C tar",
+            "`ls -lR`": f"test $(ls -lAR tar | grep -c ^-) = {FILES}",
+            "`grep -r`": f"test $(grep -rl . tar | wc -l) = {FILES}",
+            "`chmod -R`": "chmod -R go-r tar",
+            "`rm -r`": "rm -r tar",
+        },
+        {"`cp -r`": "cp -r $SOURCES/cp cp"},
+        {"`rsync -a`": rsync, "`rsync -a`, unchanged": rsync},
+        {"`git clone`": f"{GIT} clone -q file://$SOURCES/git git", "`git status`": f"{GIT} -C git status -s"},
+    ]
+    append = f"head -c 3000000 /dev/urandom > log; for n in $(seq {LINES}); do echo line $n >> log; done"
+    loads = [{row: program(script, sources) for row, script in group.items()} for group in groups]
+    return [*loads, {"lines appended to a log of 3 MB, a second": program(append, sources, LINES)}]
 
 
-def delete(folder):
-    subprocess.run(["rm", "-r", f"{folder.path}/small"], check=True)
-    return FILES
-
-
-def rate(work, place):
-    """What `work` counts, a second."""
+def timed(work, place) -> tuple[float, float]:
+    """What `work` counts, and when it began."""
     os.sync()
     begun = time.monotonic()
-    return work(place) / (time.monotonic() - begun)
+    return work(place), begun
+
+
+def rate(count: float, begun: float) -> float:
+    return count / (time.monotonic() - begun)
 
 
 def other_mounts(clusters: ExitStack) -> dict[str, list[str]]:
     """The commands of the other mounts that can be measured. Starts SeaweedFS for them."""
     weed = SYSTEMS["weed-s3"]
     if not any(system.program == weed.program for system in chosen_systems()) or not weed.introduce():
-        print("- s3fs and rclone mount: left out; they need SeaweedFS")
+        print("- the other mounts: left out; they need SeaweedFS")
         return {}
     try:
         _, endpoint = clusters.enter_context(weed.running())
     except LoadError as error:
-        print(f"- s3fs and rclone mount: left out; SeaweedFS failed: {error}")
+        print(f"- the other mounts: left out; SeaweedFS failed: {error}")
         return {}
     commands = {
+        "weed mount": [weed.program, "mount", f"-filer={endpoint.host}:9301", f"-filer.path=/buckets/{BUCKET}", "-dir="],
         "s3fs": ["s3fs", "-f", "-o", f"url={endpoint.url},use_path_request_style,endpoint={REGION}", BUCKET],
         "rclone mount": ["rclone", "mount", f":s3,provider=SeaweedFS,env_auth,endpoint='{endpoint.url}',region={REGION}:{BUCKET}"],
     }
     available = {}
     for title, command in commands.items():
         if shutil.which(command[0]):
-            print(f"- {title}:", re.search(r"\d+\.[\d.]+", run([command[0], "--version"]))[0], "on SeaweedFS")
+            version = run([command[0], "version" if command[0] == weed.program else "--version"])
+            print(f"- {title}:", re.search(r"\d+\.[\d.]+", version)[0], "on SeaweedFS")
             available[title] = command
         else:
             print(f"- {title}: left out; install {command[0]}")
@@ -168,24 +200,31 @@ def other_mounts(clusters: ExitStack) -> dict[str, list[str]]:
 def measure(mounts: dict[str, list[str]], url: str) -> dict[str, dict[str, list[float]]]:
     """The rates of all rounds, by row and column."""
     large = {f"write {LARGE_MIB} MiB, MB/s": write_large, "read it, MB/s": read_large, "random reads of 4 KiB in it, a second": read_random}
-    small = {
-        f"create {FILES:,} files of 4 KiB, a second": create,
-        "list them with their sizes": list_long,
-        "read them": read_small,
-        "delete them": delete,
-    }
     rates = {}
     for number, turns in enumerate(in_turns(list(mounts.items()))):
-        NOISE[:] = os.urandom(MIB)
-        for row, work in chosen_loads([large, small]):
-            columns = rates.setdefault(row, {})
-            for title, command in turns:
-                with mounted(command) as folder:
-                    folder.path += f"/{Path(command[0]).name}-{number}"
-                    os.makedirs(folder.path, exist_ok=True)
-                    columns.setdefault(title, []).append(rate(work, folder))
-            if work in (read_large, read_random, read_small):
-                columns.setdefault(API, []).append(rate(work, Api(url, f"kepler-{number}")))
+        # Two columns share a cluster, so each needs bytes of its own.
+        with ExitStack() as stack:
+            sources = {title: stack.enter_context(scratch_folder()) for title, _ in turns}
+            noise = {title: os.urandom(MIB) for title, _ in turns}
+            loads = {}
+            for title, folder in sources.items():
+                make_sources(folder)
+                loads[title] = dict(chosen_loads([large, *tree_loads(folder)]))
+            for row in loads[turns[0][0]]:
+                columns = rates.setdefault(row, {})
+                for title, command in turns:
+                    NOISE[:] = noise[title]
+                    work = loads[title][row]
+                    name = f"{list(mounts).index(title)}-{number}"
+                    with mounted(command) as folder:
+                        folder.path += f"/{name}"
+                        os.makedirs(folder.path, exist_ok=True)
+                        done = timed(work, folder)
+                        columns.setdefault(title, []).append(rate(*done))
+                    if title == WRITE_BACK:
+                        columns.setdefault(UNTIL_STORED, []).append(rate(*done))
+                    if title == next(iter(mounts)) and work in (read_large, read_random):
+                        columns.setdefault(API, []).append(rate(*timed(work, Api(url, name))))
     return rates
 
 
@@ -200,14 +239,14 @@ def main(clusters: ExitStack) -> None:
         client = str(Path(system.program).with_name("kepler"))
         ours[system.title.replace("KeplerFS", "kepler mount")] = [client, "mount", "--foreground", "--url", endpoint.url]
         urls.append(endpoint.url)
-    others = other_mounts(clusters)
-    mounts = ours | others
+    mounts = ours | {WRITE_BACK: [*next(iter(ours.values())), WRITE_BACK]} | other_mounts(clusters)
     rates = measure(mounts, urls[0])
     if not rates:
         sys.exit("nothing was measured: check BENCH_ROWS")
     print("\nOne program; the mounts take turns at each row, as they ship, mounted anew with empty caches.")
     print(f"Cells show the median of {ROUNDS} rounds, and the lowest and highest.\n")
     labels = [*mounts, API]
+    labels.insert(labels.index(WRITE_BACK) + 1, UNTIL_STORED)
     print_table(labels, {row: [spread(of.get(label)) for label in labels] for row, of in rates.items()})
     own, *rest = labels
     print(f"\n{own}, divided by each other column in the same round.\n")

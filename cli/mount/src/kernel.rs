@@ -277,7 +277,7 @@ impl Filesystem for Kernel {
         }
         let mut how = FopenFlags::empty();
         // Saves a request for each close; kernels before FUSE 7.35 ignore it.
-        how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
+        how.set(FopenFlags::FOPEN_NOFLUSH, !writes && self.drive.mode != WriteMode::OnClose);
         let thread = request.pid();
         let handles = Arc::clone(&self.handles);
         let is_sync = has_flag(flags.0, OFlags::SYNC);
@@ -419,11 +419,17 @@ impl Filesystem for Kernel {
     }
 
     fn flush(&self, request: &Request, number: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // A reader's close must not publish what another program is still writing.
-        let Some(writer) = self.handles.writer(handle) else { return reply.ok() };
+        let writer = self.handles.writer(handle);
         let closer = request.pid();
         self.run(closer, |drive| async move {
-            let closed = drive.close(number.0, closer, writer).await;
+            let closed = match writer {
+                Some(writer) => drive.close(number.0, closer, writer).await,
+                // A reader's close must not publish what another program is still writing.
+                None => {
+                    drive.publish_attributes(number.0).await;
+                    Ok(())
+                }
+            };
             // Many programs take `EINTR` from `close` for success.
             replies::done(
                 reply,

@@ -60,13 +60,15 @@ impl Drive {
         if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.journal, size)) }
     }
 
-    /// Publishes a deferred time or mode before the file's bytes are used, because a dirty inode is not revalidated.
-    async fn publish_attributes(&self, number: u64) {
-        if !self.store.is_read_only
-            && self.queue.lock().write(number).is_some_and(|write| !write.is_ordered())
+    /// Publishes a file's deferred time or mode: at a `close`, and before its bytes are used, since a dirty inode is not revalidated.
+    ///
+    /// A failure is only listed in the status, because the caller may be a reader that has not made the change.
+    pub async fn publish_attributes(&self, number: u64) {
+        let is_deferred = self.queue.lock().write(number).is_some_and(|write| !write.is_ordered());
+        if is_deferred
+            && !self.store.is_read_only
             && let Ok(_guard) = self.lock_path(number).await
         {
-            // A failure is listed in the status.
             let _ = self.publish(number, PublishTrigger::Finished, None).await;
         }
     }

@@ -3,7 +3,7 @@
 use std::fs::{self, File, Permissions};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, random_bytes};
@@ -136,7 +136,7 @@ async fn times_and_modes_share_a_rename_or_a_page_and_outlive_the_mount() -> Res
     for number in 0..FILES {
         let draft = mount.path("draft");
         File::create_new(&draft)?.write_all(b"text")?;
-        File::open(&draft)?.set_modified(SystemTime::UNIX_EPOCH)?;
+        ensure!(mount.command("touch").args(["--no-create", "--date=@0"]).arg(&draft).status()?.success());
         fs::set_permissions(&draft, Permissions::from_mode(0o640))?;
         fs::rename(draft, mount.path(&number.to_string()))?;
     }
