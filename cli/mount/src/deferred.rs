@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use fuser::{Errno, FileType};
 use kepler_protocol::api::FileEntry;
+use kepler_terminal::output::{complain, count};
 use serde::{Deserialize, Serialize};
 
 use super::WriteMode;
@@ -28,6 +29,8 @@ pub struct DeletionRecord {
     /// Relative to the mount's root, with a trailing slash for a folder.
     pub path: String,
     pub seen: Option<FileEntry>,
+    /// Its number in the queue; `None` if it waits for all writes.
+    pub number: Option<u64>,
 }
 
 impl Drive {
@@ -68,29 +71,59 @@ impl Drive {
         let bytes = spool.changed().iter().map(|range| range.end - range.start).sum();
         self.queue.lock().add_write(number, order, bytes);
         self.queued.notify_one();
-        if spool.is_recorded { Ok(()) } else { self.record_queued(number, spool, None) }
+        if spool.is_recorded { Ok(()) } else { self.record_queued(number, spool) }
     }
 
-    /// Records a queued write. `supersedes` is the id of a spool that it makes obsolete.
-    pub(super) fn record_queued(
-        &self,
-        number: u64,
-        spool: &mut Spool,
-        supersedes: Option<String>,
-    ) -> io::Result<()> {
+    /// Records a queued write.
+    pub(super) fn record_queued(&self, number: u64, spool: &mut Spool) -> io::Result<()> {
         spool.attempts.begin_series();
         let queued = self.queue.lock().write(number);
-        self.record_of(number, spool)
-            .map_or(Ok(()), |record| spool.append(&Record { queued, supersedes, ..record }))
+        self.record_of(number, spool).map_or(Ok(()), |record| spool.append(&Record { queued, ..record }))
+    }
+
+    /// Whether an inode is queued, and other changes wait for it.
+    pub(super) fn is_ordered(&self, number: u64) -> bool {
+        self.queue.lock().write(number).is_some_and(|write| write.is_ordered())
     }
 
     /// Queues the deletion of a version, for a caller that has locked its path. A folder's `key` ends in a slash.
     pub(super) fn enqueue_deletion(&self, key: String, seen: Option<Entry>) -> io::Result<()> {
+        let number = self.queue.lock().next_number();
         let mut record = self.journal.new_record(DELETION_EXTENSION);
-        record.append(&DeletionRecord { path: key.clone(), seen: seen.as_deref().cloned() })?;
-        self.queue.lock().add_deletion(key, seen, record);
+        record.append(&DeletionRecord {
+            path: key.clone(),
+            seen: seen.as_deref().cloned(),
+            number: Some(number),
+        })?;
+        self.queue.lock().add_deletion(number, key, seen, record);
         self.queued.notify_one();
         Ok(())
+    }
+
+    /// Drops the unpublished changes of a file that was deleted or replaced.
+    pub(super) fn discard(&self, number: u64, spool: &mut Spool) -> io::Result<()> {
+        self.queue.lock().discard(number, |key, deletion| {
+            let record = DeletionRecord {
+                path: key.to_owned(),
+                seen: deletion.seen.as_deref().cloned(),
+                number: None,
+            };
+            // Deleting must work on a full disk. This mount keeps the order anyway.
+            let _ = deletion.record.append(&record);
+        });
+        spool.discard()
+    }
+
+    /// Gives up all queued deletions, because a write that they may wait for will never be sent.
+    pub(super) fn cancel_deletions(&self) -> io::Result<()> {
+        let deletions = self.queue.lock().take_deletions();
+        if !deletions.is_empty() {
+            let deleted = count(deletions.len() as u64, "deleted name");
+            complain(&format!(
+                "kepler: warning: the store keeps {deleted}, because an earlier file is unfinished"
+            ));
+        }
+        deletions.into_values().try_for_each(|mut deletion| deletion.record.remove())
     }
 
     /// Renames a new file that was not sent yet, for a caller that has locked both paths. Returns false for any other.
@@ -104,7 +137,7 @@ impl Drive {
             return Ok(false);
         }
         let mut replaced = self.tree.lock().base(to);
-        let mut superseded = None;
+        let mut supersedes = None;
         if let Some(target) = target
             && let Some(spool) = &*self.spool(target).await?
         {
@@ -112,7 +145,7 @@ impl Drive {
                 return Ok(false);
             }
             replaced = replaced.or_else(|| spool.replaces.clone());
-            superseded = Some(spool.id());
+            supersedes = Some(spool.id());
         }
         self.detach_copies(to).await.map_err(errno)?;
         let mut slot = self.spool(number).await?;
@@ -124,34 +157,45 @@ impl Drive {
         };
 
         self.enqueue(number, spool, WriteOrder::Plain)?;
-        self.queue.lock().note_rename(number, target, replaced.is_some());
+        let queued = self.queue.lock().place_after_rename(number, target, replaced.is_some());
+        let (Some(place), Some(record)) = (queued, self.record_of(number, spool)) else { return Ok(false) };
+        // The record comes first, so that a full disk refuses the rename as a whole.
+        let replaces = replaced.as_deref().cloned();
+        spool.append(&Record { path: to.to_owned(), replaces, queued, supersedes, ..record })?;
+        {
+            let mut queue = self.queue.lock();
+            target.and_then(|target| queue.finish(target));
+            queue.restore(number, place);
+        }
         let uncovered = std::mem::replace(&mut spool.replaces, replaced);
         self.tree.lock().rename(from, to);
-        let recorded = self.record_queued(number, spool, superseded);
         drop(slot);
         if let Some(target) = target
             && let Ok(mut slot) = self.spool(target).await
             && let Some(spool) = &mut *slot
         {
-            spool.unpersist()?;
+            spool.discard()?;
         }
         if uncovered.is_some() {
             self.enqueue_deletion(from.to_owned(), uncovered)?;
         }
-        recorded?;
         Ok(true)
     }
 
     /// Queues the deletions that an earlier mount has left. Call it after its writes are queued.
     pub(super) fn recover_deletions(&self, discard: bool) -> anyhow::Result<()> {
-        for (mut file, record) in self.journal.load(DELETION_EXTENSION)? {
-            match record {
-                Recovered::Intact(DeletionRecord { path, seen }) if !discard => {
-                    self.queue.lock().add_deletion(path, seen.map(Arc::new), file)
-                }
-                // After a power cut, the writes that it waited for may be lost.
+        let mut deletions = Vec::new();
+        for (mut file, recovered) in self.journal.load::<DeletionRecord>(DELETION_EXTENSION)? {
+            match recovered {
+                Recovered::Intact(record) if !discard => deletions.push((file, record)),
                 _ => file.remove()?,
             }
+        }
+        deletions.sort_by_key(|(_, record)| record.number.is_none());
+        let mut queue = self.queue.lock();
+        for (file, DeletionRecord { path, seen, number }) in deletions {
+            let number = number.unwrap_or_else(|| queue.next_number());
+            queue.add_deletion(number, path, seen.map(Arc::new), file);
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context as _, Result};
 use kepler_transfer::attempts::random_id;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +54,8 @@ pub struct Journal {
     last: AtomicU64,
     /// The number of the last line that a checkpoint covers, or is about to.
     checkpoint: AtomicU64,
+    /// The same for the last checkpoint that has succeeded. It is held during one.
+    synced: Mutex<u64>,
 }
 
 impl Journal {
@@ -69,6 +72,7 @@ impl Journal {
             boot: boot.to_owned(),
             last: checkpoint.into(),
             checkpoint: checkpoint.into(),
+            synced: checkpoint.into(),
         }))
     }
 
@@ -122,10 +126,13 @@ impl Journal {
 
     /// Makes all lines so far survive a power cut. It blocks.
     pub fn checkpoint(&self) -> io::Result<()> {
+        let mut synced = self.synced.lock();
         let number = self.last.load(Ordering::SeqCst);
-        if self.checkpoint.fetch_max(number, Ordering::SeqCst) < number {
+        if *synced < number {
+            self.checkpoint.store(number, Ordering::SeqCst);
             rustix::fs::syncfs(File::open(&self.folder)?)?;
             state::save(&self.folder.join(CHECKPOINT_FILE), &number)?;
+            *synced = number;
         }
         Ok(())
     }
@@ -161,6 +168,7 @@ impl RecordFile {
         let number = self.journal.last.fetch_add(1, Ordering::SeqCst) + 1;
         let line = Line { record, stamp: Some(Stamp { boot: self.journal.boot.clone(), number }) };
         if self.lines >= MAX_LINES {
+            self.sync_successors()?;
             state::save(&self.path, &line)?;
             self.lines = 1;
             return Ok(());
@@ -174,15 +182,25 @@ impl RecordFile {
         file.write_all(&text)
     }
 
+    /// Whether a power cut would leave it.
+    fn is_synced(&self) -> bool {
+        self.first.is_some_and(|first| first <= self.journal.checkpoint.load(Ordering::SeqCst))
+    }
+
+    /// Call it before this record gives way to later lines. If it would survive a power cut, then so do they.
+    pub fn sync_successors(&self) -> io::Result<()> {
+        if self.is_synced() { self.journal.checkpoint() } else { Ok(()) }
+    }
+
     /// Removes the record, so that no later mount acts on it.
     pub fn remove(&mut self) -> io::Result<()> {
-        let Some(first) = self.first else { return Ok(()) };
-        fs::remove_file(&self.path)?;
-        (self.first, self.lines) = (None, 0);
-        if first <= self.journal.checkpoint.load(Ordering::SeqCst) {
-            state::sync_folder_of(&self.path)?;
+        if !self.exists() {
+            return Ok(());
         }
-        Ok(())
+        fs::remove_file(&self.path)?;
+        let was_synced = self.is_synced();
+        (self.first, self.lines) = (None, 0);
+        if was_synced { state::sync_folder_of(&self.path) } else { Ok(()) }
     }
 }
 
@@ -217,6 +235,7 @@ mod tests {
 
         (3..=2 * MAX_LINES).try_for_each(|size| file.append(&json!({ "size": size })))?;
         assert_eq!(found(place.path(), "first")?, (true, json!(2 * MAX_LINES)));
+        assert!(found(place.path(), "second")?.0, "writing it anew has lost the trusted line");
         assert!(fs::read_to_string(file.path())?.lines().count() <= MAX_LINES);
         Ok(())
     }

@@ -494,13 +494,10 @@ impl Filesystem for Kernel {
     }
 
     fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.run(request.pid(), |drive| async move {
-            let synced = async {
-                drive.drain().await?;
-                drive.flush(number.0).await
-            };
-            replies::done(reply, synced.await)
-        });
+        self.run(
+            request.pid(),
+            |drive| async move { replies::done(reply, drive.sync_folder(number.0).await) },
+        );
     }
 
     fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {

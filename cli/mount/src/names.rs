@@ -133,10 +133,14 @@ impl Drive {
             is_unsent = Some(spool.attempts.are_refused());
             stored = stored.or_else(|| spool.replaces.clone());
         }
-        if self.writes_back(&path) && number.is_some() {
+        if self.writes_back(&path) {
+            // The kernel's entry may be of a file that has become a conflict copy.
+            number.ok_or(Errno::ESTALE)?;
+            if stored.is_some() {
+                self.enqueue_deletion(path.clone(), stored)?;
+            }
             // An attempt that got no answer is deleted as a stray.
-            self.remove(parent, &path).await?;
-            return Ok(stored.map_or(Ok(()), |stored| self.enqueue_deletion(path, Some(stored)))?);
+            return self.remove(parent, &path).await;
         }
         let is_only_here = stored.is_none() && is_unsent == Some(true);
         let was_there =
@@ -156,12 +160,11 @@ impl Drive {
         let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
         self.prepare_removal(parent, &path).await?;
         let marker = self.marker_if_empty(&path, Some(thread)).await?;
-        self.remove(parent, &path).await?;
         let key = format!("{path}/");
         if marker.is_some() || self.queue.lock().has_deletions_in(&key) {
             self.enqueue_deletion(key, marker)?;
         }
-        Ok(())
+        self.remove(parent, &path).await
     }
 
     /// Waits until the queue has room for a deletion, if this one will be queued.
@@ -201,8 +204,7 @@ impl Drive {
             && let Some(spool) = &mut *slot
         {
             self.store.abandon(&self.store.name_of(path, self.stat(number)?.kind)?, &mut spool.attempts);
-            spool.unpersist()?;
-            self.queue.lock().discard(number);
+            self.discard(number, spool)?;
         }
         let mut tree = self.tree.lock();
         tree.remove(path);

@@ -204,7 +204,12 @@ impl Drive {
         };
         self.tree.lock().mark_dirty(number);
         spool.is_recorded = false;
+        let had_record = spool.has_record();
         bytes(spool)?;
+        if had_record && !spool.has_record() && self.is_ordered(number) {
+            // A truncation has removed the record, and later changes rely on this file.
+            self.record_queued(number, spool)?;
+        }
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         inode.stat.size = spool.size();
@@ -278,7 +283,8 @@ impl Drive {
     ) -> Result<FileAttr, Errno> {
         let writers = || self.tree.lock().get(number).map(|inode| inode.writers);
         let is_deferred = self.path(number).is_ok_and(|path| self.defers_attributes(&path));
-        match self.stat(number)?.kind {
+        let before = self.stat(number)?;
+        match before.kind {
             _ if number == STATUS => return Err(Errno::EPERM),
             // These changes stay local: the mount's root has no marker of its own, and the store has no access times.
             _ if number == ROOT || (change.size, change.mode, change.mtime) == (None, None, None) => {
@@ -288,6 +294,10 @@ impl Drive {
                 self.wait_for_room_unless_queued(number).await?;
                 if change.size.is_some() {
                     self.publish_attributes(number).await;
+                }
+                if change.size.is_some_and(|size| size < before.size) && self.is_ordered(number) {
+                    // Otherwise its turn may come while it is half-written. After a failure it may still shrink to fit a quota.
+                    let _ = self.flush(number).await;
                 }
                 // A mode applies to whichever version the file has when it is sent. A size or a time is true of only one.
                 let is_listed =

@@ -79,7 +79,7 @@ impl Drive {
         let is_dirty = self.tree.lock().is_dirty(number);
         if is_dirty
             && let Ok(_guard) = self.lock_path(number).await
-            && !self.queue.lock().write(number).is_some_and(|write| write.is_ordered())
+            && !self.is_ordered(number)
         {
             let _ = self.deadlines.background(self.publish(number, PublishTrigger::Finished, None)).await;
         }
@@ -105,9 +105,9 @@ impl Drive {
         if when == PublishTrigger::Finished && is_being_written {
             return Ok(());
         }
-        if !spool.is_recorded && self.queue.lock().write(number).is_some_and(|write| write.is_ordered()) {
+        if !spool.is_recorded && self.is_ordered(number) {
             // The next mount recognizes this attempt by the recorded size. Without that it would make a conflict copy.
-            let _ = self.record_queued(number, spool, None);
+            let _ = self.record_queued(number, spool);
         }
         let mut sent = match detached {
             Ok(()) => self.send(number, spool, pages).await.map(Some),
@@ -197,8 +197,8 @@ impl Drive {
             let problem = self.tree.lock().problem(number).cloned();
             if let Some(problem) = problem {
                 self.persist(number, spool, &problem);
-            } else if self.queue.lock().write(number).is_some_and(|write| write.is_ordered()) {
-                self.record_queued(number, spool, None)?;
+            } else if self.is_ordered(number) {
+                self.record_queued(number, spool)?;
             }
         }
         Ok(())

@@ -119,16 +119,27 @@ impl<R> Queue<R> {
         self.restore(inode, write);
     }
 
-    /// Notes that a queued file was renamed. It takes over the place of the queued file `target`, which it has replaced.
-    pub fn note_rename(&mut self, inode: u64, target: Option<u64>, replaces_stored: bool) {
-        let Some(own) = self.write(inode) else { return };
-        let replaced = target.and_then(|target| self.finish(target)).filter(QueuedWrite::is_ordered);
-        let since = replaced.map_or(own.since, |replaced| replaced.since.min(own.since));
-        let order = if replaces_stored { WriteOrder::Replacing } else { WriteOrder::Renamed };
-        self.restore(inode, QueuedWrite { since, order: order(self.last + 1), bytes: own.bytes });
+    /// Takes the number for a change.
+    pub const fn next_number(&mut self) -> u64 {
+        self.last += 1;
+        self.last
     }
 
-    /// Gives a write this place, which it may have had in an earlier mount.
+    /// The place that a queued file gets by a rename. It takes over that of the queued file `target`, which it replaces.
+    pub fn place_after_rename(
+        &mut self,
+        inode: u64,
+        target: Option<u64>,
+        replaces_stored: bool,
+    ) -> Option<QueuedWrite> {
+        let own = self.write(inode)?;
+        let replaced = target.and_then(|target| self.write(target)).filter(QueuedWrite::is_ordered);
+        let since = replaced.map_or(own.since, |replaced| replaced.since.min(own.since));
+        let order = if replaces_stored { WriteOrder::Replacing } else { WriteOrder::Renamed };
+        Some(QueuedWrite { since, order: order(self.next_number()), bytes: own.bytes })
+    }
+
+    /// Gives a write this place.
     pub fn restore(&mut self, inode: u64, write: QueuedWrite) {
         self.finish(inode);
         self.last = self.last.max(write.position());
@@ -143,18 +154,26 @@ impl<R> Queue<R> {
 
     /// Removes a write that will never be sent. Its bytes may have been copied to any later file, so the deletions that waited
     /// for it now wait for those.
-    pub fn discard(&mut self, inode: u64) {
+    /// `on_delay` gets each deletion to which that happens for the first time.
+    pub fn discard(&mut self, inode: u64, mut on_delay: impl FnMut(&str, &mut Deletion<R>)) {
         let Some(write) = self.finish(inode).filter(QueuedWrite::is_ordered) else { return };
-        self.last += 1;
-        for deletion in self.deletions.values_mut().filter(|deletion| deletion.after > write.since) {
-            deletion.after = self.last;
+        let number = self.next_number();
+        for (key, deletion) in self.deletions.iter_mut().filter(|(_, deletion)| deletion.after > write.since)
+        {
+            if std::mem::replace(&mut deletion.after, number) == deletion.since {
+                on_delay(key, deletion);
+            }
         }
     }
 
-    pub fn add_deletion(&mut self, key: String, seen: Option<Entry>, record: R) {
-        self.last += 1;
-        self.deletions
-            .insert(key, Deletion { seen, record, problem: None, since: self.last, after: self.last });
+    pub fn add_deletion(&mut self, number: u64, key: String, seen: Option<Entry>, record: R) {
+        self.last = self.last.max(number);
+        self.deletions.insert(key, Deletion { seen, record, problem: None, since: number, after: number });
+    }
+
+    /// Removes all deletions.
+    pub fn take_deletions(&mut self) -> BTreeMap<String, Deletion<R>> {
+        std::mem::take(&mut self.deletions)
     }
 
     pub const fn deletions(&self) -> &BTreeMap<String, Deletion<R>> {
@@ -238,9 +257,13 @@ mod tests {
             match words[0] {
                 "write" => queue.add_write(inode(1).unwrap(), WriteOrder::Plain, 0),
                 "chmod" => queue.add_write(inode(1).unwrap(), WriteOrder::Attributes, 0),
-                "rename" | "replace" => queue.note_rename(inode(1).unwrap(), inode(2), words[0] == "replace"),
-                "discard" => queue.discard(inode(1).unwrap()),
-                "rm" => queue.add_deletion(words[1].to_owned(), None, ()),
+                "rename" | "replace" => {
+                    let place = queue.place_after_rename(inode(1).unwrap(), inode(2), words[0] == "replace");
+                    inode(2).and_then(|target| queue.finish(target));
+                    queue.restore(inode(1).unwrap(), place.unwrap());
+                }
+                "discard" => queue.discard(inode(1).unwrap(), |_, _| {}),
+                "rm" => queue.add_deletion(queue.last() + 1, words[1].to_owned(), None, ()),
                 _ => upto = queue.last(),
             }
         }
@@ -292,7 +315,7 @@ mod tests {
         queue.add_write(1, WriteOrder::Plain, 1);
         for number in 1..MAX_CHANGES {
             assert!(!queue.is_full());
-            queue.add_deletion(number.to_string(), None, ());
+            queue.add_deletion(queue.last() + 1, number.to_string(), None, ());
         }
         assert!(queue.is_full());
     }

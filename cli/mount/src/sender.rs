@@ -10,6 +10,7 @@ use kepler_protocol::api::Durability;
 use kepler_requests::Client;
 use kepler_transfer::upload::Pages;
 
+use super::WriteMode;
 use super::drive::Drive;
 use super::interrupt::interruptible;
 use super::locks::Access;
@@ -75,6 +76,17 @@ impl Drive {
             sent?;
         }
         Ok(())
+    }
+
+    /// Answers the `fsync` of a folder. With `--write-back`, success means that every closed file of the mount is stored.
+    pub async fn sync_folder(&self, number: u64) -> Result<(), Errno> {
+        self.drain().await?;
+        self.flush(number).await?;
+        if self.mode == WriteMode::WriteBack && self.tree.lock().failures() > 0 {
+            Err(Errno::EIO)
+        } else {
+            Ok(())
+        }
     }
 
     /// Waits until the queue takes another change. The caller must hold no lock.

@@ -192,6 +192,17 @@ impl Spool {
         self.record.remove()
     }
 
+    /// Removes the record of a file that was deleted or replaced before its upload. Its bytes may live on in later spools.
+    pub fn discard(&mut self) -> io::Result<()> {
+        // Deleting must work on a full disk.
+        let _ = self.record.sync_successors();
+        self.unpersist()
+    }
+
+    pub const fn has_record(&self) -> bool {
+        self.record.exists()
+    }
+
     /// Durably renames the spool to an ordinary file, which no mount will publish.
     pub fn move_to(&mut self, to: &Path) -> io::Result<()> {
         self.file()?.sync_all()?;

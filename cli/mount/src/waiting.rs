@@ -95,10 +95,10 @@ impl Drive {
 
     /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an
     /// unfinished file. A partial file that hides no stored bytes stays in place, unpublished, so that its program can
-    /// delete it.
+    /// delete it. So does a queued file, for which later changes must go on waiting.
     pub(super) async fn withdraw_failed(&self, number: u64) {
         let has_failed = self.tree.lock().get(number).is_ok_and(|inode| inode.failed_write().is_some());
-        if !has_failed {
+        if !has_failed || self.is_ordered(number) {
             return;
         }
         let Ok(([path], _guard)) = self.lock_path(number).await else { return };
@@ -115,7 +115,7 @@ impl Drive {
             return;
         }
         *slot = None;
-        self.queue.lock().discard(number);
+        self.queue.lock().finish(number);
         let mut tree = self.tree.lock();
         if let Ok(inode) = tree.get(number) {
             inode.stat = base.map_or(inode.stat, |base| Stat::of(&StoreItem::File(base)));
@@ -153,7 +153,7 @@ impl Drive {
         self.tree.lock().set_problem(number, problem.to_owned());
         let queued = self.queue.lock().write(number);
         let saved = if queued.is_some_and(|write| write.is_ordered() || !self.has_content(number, spool)) {
-            self.record_queued(number, spool, None)
+            self.record_queued(number, spool)
         } else {
             // If it was queued for its time or mode, it has been written since.
             self.queue.lock().finish(number);
@@ -177,6 +177,8 @@ impl Drive {
             Recovered::Unsynced(_) => None,
         });
         let superseded: HashSet<String> = superseded.collect();
+        let has_lost_writes =
+            persisted.iter().any(|(_, recovered)| matches!(recovered, Recovered::Unsynced(_)));
         for (mut spool, recovered) in persisted {
             match recovered {
                 _ if discard || superseded.contains(&spool.id()) => spool.unpersist()?,
@@ -188,7 +190,11 @@ impl Drive {
                 Recovered::Unsynced(_) => spool.unpersist()?,
             }
         }
-        self.recover_deletions(discard)
+        self.recover_deletions(discard)?;
+        if has_lost_writes {
+            self.cancel_deletions()?;
+        }
+        Ok(())
     }
 
     fn recover_spool(&self, mut spool: Spool, record: Record) -> Result<()> {
@@ -207,7 +213,7 @@ impl Drive {
             self.queue.lock().restore(number, queued);
             // A later checkpoint would cover the lines that a power cut has made untrue, so they must not be the last.
             // On a full disk the old record still serves.
-            let _ = self.record_queued(number, &mut spool, None);
+            let _ = self.record_queued(number, &mut spool);
         }
         if queued.is_some_and(|write| write.is_ordered()) && !is_folder {
             spool.attempts.resume_series(size);
@@ -276,7 +282,7 @@ impl Drive {
             let problem = tree.problem(number).cloned();
             let inode = tree.get(number).ok()?;
             // Later changes wait for a file that was closed before.
-            let was_closed = self.queue.lock().write(number).is_some_and(|write| write.is_ordered());
+            let was_closed = self.is_ordered(number);
             let open = (inode.is_being_written() && !was_closed).then_some(Cause::StillOpen);
             Some((
                 PendingFile::of(inode.path.as_ref()?, inode, problem.as_ref()),
@@ -295,6 +301,9 @@ impl Drive {
             }
             // Nothing was written to it yet.
             Some(Cause::StillOpen) if spool.size() == 0 => spool.unpersist(),
+            Some(cause) if self.is_ordered(number) => {
+                self.cancel_deletions().and_then(|()| self.unfinished.add(spool, &file.name, cause))
+            }
             Some(cause) => self.unfinished.add(spool, &file.name, cause),
         };
         let problem = format!("half-written, and LOST because this disk did not keep it: {}", kept.err()?);

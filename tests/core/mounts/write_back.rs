@@ -37,6 +37,8 @@ async fn a_tree_takes_few_requests_and_is_stored_when_the_mount_has_ended() -> R
     ensure!(names(node).await?.len() == FILES + 31 && node.get("tree/29/299").await? == "299");
 
     mount.start(&relay.only(), &["--write-back"])?;
+    fs::metadata(mount.path("tree/0/0"))?;
+    fs::rename(mount.path("tree/0"), mount.path("tree/moved"))?;
     fs::remove_dir_all(mount.path("tree"))?;
     ensure!(fs::read_dir(mount.path(""))?.count() == 0 && !mount.path("tree").try_exists()?);
     fs::write(mount.path("tree"), "a file")?;
@@ -84,5 +86,31 @@ async fn at_a_full_quota_nothing_is_deleted_or_replaced_until_the_earlier_writes
     mount.end()?;
     ensure!(names(node).await? == ["small/b", "small/edited", "small/saved"]);
     ensure!(node.get("small/saved").await? == "new" && node.get("small/edited").await? == "theirs");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kill_keeps_a_shrunk_file_and_the_order_of_deletes() -> Result<()> {
+    let cluster = Cluster::start_with(1, &[("HISTORY_DAYS", "0")]).await?;
+    let node = &cluster.nodes[0];
+    let url = node.url();
+    node.put("small/a", "stored").await?;
+    node.put("small/early", "stored").await?;
+    let quota = format!("{url}/v1/quotas/small/");
+    node.client().put(&quota).json(&json!({ "bytes": 100 })).send().await?.error_for_status()?;
+    let mut mount = Mount::new(&url, &["small", "--write-back"])?;
+    fs::remove_file(mount.path("early"))?;
+    fs::write(mount.path("b"), [b'b'; 200])?;
+    fs::remove_file(mount.path("a"))?;
+    fs::copy(mount.path("b"), mount.path("c"))?;
+    fs::remove_file(mount.path("b"))?;
+    let open = File::options().write(true).open(mount.path("c"))?;
+    open.set_len(199)?;
+    mount.kill();
+    drop(open);
+
+    mount.start(&url, &["small", "--write-back"])?;
+    ensure!(fs::read(mount.path("c"))? == [b'b'; 199]);
+    ensure!(!mount.unmount()? && names(node).await? == ["small/a"]);
     Ok(())
 }

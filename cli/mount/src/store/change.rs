@@ -53,13 +53,22 @@ impl Store {
         Ok(head.is_some() || retry.may_have_applied)
     }
 
-    /// Deletes a name only if `seen` is still its head. A version that another client has written since stays.
+    /// Deletes a name only if it is still the file `seen`. A version that another client has written since stays.
     pub async fn delete_seen(&self, name: &Name, seen: &Entry) -> Result<()> {
         let deleting = self.own_changes.begin(ChangeKind::Delete, name);
-        match Retry::default().ask(|| self.delete_once(name, seen)).await {
-            Ok(()) => deleting.succeed(),
-            Err(error) if is_outdated(&error) => deadline::note_answer(),
-            Err(error) => return Err(error),
+        let mut head = Some(Arc::clone(seen));
+        let mut races = 0;
+        while let Some(target) = &head {
+            match Retry::default().ask(|| self.delete_once(name, target)).await {
+                Ok(()) => {
+                    deleting.succeed();
+                    break;
+                }
+                Err(error) if !is_outdated(&error) || races == MAX_RACES => return Err(error),
+                Err(_) => races += 1,
+            }
+            // The move of its folder has given the file another version.
+            head = self.entry(name).await?.filter(|now| is_same(now, seen));
         }
         self.strays.end(name);
         Ok(())
