@@ -367,14 +367,16 @@ impl Filesystem for Kernel {
         {
             *writer = request.pid();
         }
+        let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
+        // The bytes are copied only if the write has to wait for an upload of its file.
+        if let Some(written) = self.drive.write(number.0, offset, data).now_or_never() {
+            return replies::written(reply, written.map(|()| length));
+        }
         // The kernel does not repeat the write of a mapped page, so that must not be interrupted.
         let thread = if flags.contains(WriteFlags::FUSE_WRITE_CACHE) { NO_THREAD } else { request.pid() };
         let bytes = data.to_vec();
         self.run(thread, |drive| async move {
-            match drive.write(number.0, offset, &bytes).await {
-                Ok(()) => reply.written(u32::try_from(bytes.len()).unwrap_or(u32::MAX)),
-                Err(error) => reply.error(error),
-            }
+            replies::written(reply, drive.write(number.0, offset, &bytes).await.map(|()| length))
         });
     }
 
@@ -411,10 +413,7 @@ impl Filesystem for Kernel {
                 }
                 Ok(copied)
             };
-            match copy.await {
-                Ok(copied) => reply.written(copied),
-                Err(error) => reply.error(error),
-            }
+            replies::written(reply, copy.await);
         });
     }
 

@@ -3,7 +3,9 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
-use fuser::{Errno, FileAttr, Generation, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyStatfs};
+use fuser::{
+    Errno, FileAttr, Generation, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyStatfs, ReplyWrite,
+};
 use kepler_local::paths::LONGEST_PART;
 
 use super::inode::CACHE_TTL;
@@ -41,6 +43,13 @@ pub fn attributes(reply: ReplyAttr, found: Result<FileAttr, Errno>) {
 pub fn data(reply: ReplyData, read: Result<impl AsRef<[u8]>, Errno>) {
     match read {
         Ok(bytes) => reply.data(bytes.as_ref()),
+        Err(error) => reply.error(error),
+    }
+}
+
+pub fn written(reply: ReplyWrite, written: Result<u32, Errno>) {
+    match written {
+        Ok(bytes) => reply.written(bytes),
         Err(error) => reply.error(error),
     }
 }
