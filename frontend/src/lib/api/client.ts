@@ -188,8 +188,9 @@ export const copy = (source: CopySource, to: string, durability: Durability, ove
 		{ headers: only(over), signal, deadlineMs: COPY_DEADLINE_MS }
 	);
 
-export const move = (from: string, to: string, durability: Durability, over?: string | null): Promise<Receipt> =>
-	post('/v1/move', { from, to, durability }, { headers: only(over), deadlineMs: COPY_DEADLINE_MS });
+/** With a `version`, any other one of `from` counts as not found. */
+export const move = (from: string, to: string, durability: Durability, over?: string | null, version?: string): Promise<Receipt> =>
+	post('/v1/move', { from, version, to, durability }, { headers: only(over), deadlineMs: COPY_DEADLINE_MS });
 
 /** Deletes a file, or one version of it. With `etag` only if that is still its head. */
 export async function remove(name: string, options: { version?: string; etag?: string } = {}): Promise<void> {

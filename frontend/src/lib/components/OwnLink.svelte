@@ -24,6 +24,8 @@
 	const endAt = (now: number): number => extendedEnd(link.value?.expires, ends, now);
 
 	const onsubmit = submission.handler(async () => {
+		// Another device may have extended it since the form was opened.
+		link.value = await api.shares.get(id);
 		const now = Date.now();
 		link.value = await api.shares.change(id, ends > 0 ? { expires_in_secs: Math.ceil((endAt(now) - now) / 1000) } : {});
 		onchange(link.value);

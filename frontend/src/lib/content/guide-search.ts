@@ -22,6 +22,10 @@ const STOP_WORDS = new Set('a an and are can do does for how i in is it me my of
 const SYNONYMS: [RegExp, string][] = [
 	[/\b(2fa|mfa|totp|two[- ]factor)( authentication)?\b/g, 'second factor'],
 	[/\b(iphone|ipad|android|smartphone|mobile)s?\b/g, 'phone'],
+	[/\blost (my |a )?(phone|laptop)\b/g, 'lost device'],
+	[/\b(computer|pc)s?\b/g, 'machine'],
+	[/\bupdat(e|ing)( to( a| the)? (new|newer|latest) version)?$/g, 'upgrade'],
+	[/\b(out of|no more) (space|room)\b/g, 'free space'],
 	[/\bforgot\b/g, 'forgotten']
 ];
 

@@ -71,6 +71,10 @@ test.each([
 	['two-factor', 'people#add-a-second-factor'],
 	['iPhone', 'phones'],
 	['I forgot my password', 'people#change-or-remove-a-person'],
+	['add a computer', 'install#add-a-machine'],
+	['lost my iPhone', 'people#if-a-device-is-lost'],
+	['update to new version', 'upgrading'],
+	['out of space', 'disks#free-space'],
 	['restoring a bakup', 'restore'],
 	['replace a dead machine quickly', 'disks#replace-a-dead-machine']
 ])('a search for "%s" finds %s among its first three', (query, place) => {

@@ -131,3 +131,42 @@ it('renames a file to its own other Unicode form', async () => {
 	await place('move', [{ from: DECOMPOSED, to: COMPOSED }], unchanged);
 	expect([asked, [...stored]]).toEqual([[], [COMPOSED]]);
 });
+
+/** Runs `change` while the first question is open, and says yes to all. */
+function duringQuestion(change: () => void): void {
+	vi.mocked(questions.ask).mockImplementation(async (question) => {
+		if (asked.push(question) === 1) change();
+		return 'yes';
+	});
+}
+
+it('asks again about a link that was made while a question was open', async () => {
+	stored = new Set(['a', 'b']);
+	linked = ['a'];
+	duringQuestion(() => linked.push('b'));
+	await remove([file('a'), file('b')], null, unchanged);
+	expect(asked).toMatchObject([{ consequences: [expect.stringContaining('links to a stop')] }, { consequences: [expect.stringContaining('links to b stop')] }]);
+});
+
+it('says that a link will show the file that replaces its own', async () => {
+	stored = new Set(['a', 'b']);
+	linked = ['b'];
+	replies = ['yes', 'no'];
+	await place('move', [{ from: 'a', to: 'b' }], unchanged);
+	expect([asked[1], [...stored]]).toMatchObject([{ consequences: ['Share links to it will show the file that replaces it.'] }, ['a', 'b']]);
+});
+
+it('replaces only the versions that its question was about', async () => {
+	stored = new Set(['a', 'b']);
+	duringQuestion(() => vi.mocked(api.head).mockResolvedValue(api.headOf(new Headers({ ETag: '"n.1.9"' }))));
+	await place('move', [{ from: 'a', to: 'b' }], unchanged);
+	expect(vi.mocked(api.move).mock.lastCall?.slice(3)).toEqual(['n.1.1', 'n.1.1']);
+});
+
+it('reports what a merge skips as no failure', async () => {
+	stored = new Set(['f/a', 'f/x', 'g/a']);
+	replies = ['yes'];
+	vi.spyOn(api.folders, 'move').mockResolvedValue({ done: 1, failed: 1, kept: new Set(), problems: new Map([['f/a', new ApiError('exists', 200, 'exists')]]) });
+	const { failed } = await place('move', [{ from: 'f/', to: 'g/' }], unchanged);
+	expect([failed, messages()]).toEqual([[], ['plain: Renamed to g, except for 1 file with a name that exists there']]);
+});

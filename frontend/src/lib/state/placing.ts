@@ -1,9 +1,9 @@
 /** Files and folders that move or are copied elsewhere: what the nodes are asked, what is said of it, and the way back. */
-import { api, ApiError, type Durability } from '$lib/api';
+import { api, ApiError } from '$lib/api';
 import { count, plural } from '$lib/format/format';
 import { base, beside, folder, isFolder, outermost, shortName } from '$lib/format/names';
 import { exists, storedForm } from './existing';
-import { keepFolders, linkWarnings } from './leaving';
+import { keepFolders, LinkConsent } from './leaving';
 import { questions } from './questions.svelte';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
@@ -15,6 +15,14 @@ export interface Step {
 	from: string;
 	to: string;
 }
+
+/** A step of a file, with the versions that a question about its target referred to. */
+interface AskedStep extends Step {
+	fromVersion?: string;
+	toVersion?: string;
+}
+
+const SOURCE_CHANGED = 'It was changed or deleted in the meantime. Look at it, then try again.';
 
 /** Names that look the same are equal in this form. */
 const comparable = (name: string): string => name.normalize('NFC');
@@ -54,15 +62,18 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	const names = steps.map(({ from }) => from);
 	let done: Step[] = [];
 	try {
-		const consequences = how === 'move' ? await linkWarnings(names) : [];
-		if (consequences.length > 0 && (await questions.ask({ kind: 'confirm', verb, names, consequences })) === 'no') return { done, failed: [] };
+		const links = new LinkConsent();
+		const mayLeave = async (leaving: Step[]) => how === 'copy' || links.toLeave(verb, leaving.map(({ from }) => from));
+		if (!(await mayLeave(steps))) return { done, failed: [] };
 		onstart?.();
 		let outcome = await perform(how, steps, changed, false);
 		done = outcome.done;
 		while (outcome.taken.length > 0) {
-			const { taken } = outcome;
-			const reply = await questions.ask({ kind: 'taken', names: taken.map(({ to }) => to) });
-			if (reply === 'no') break;
+			const taken = await withVersions(outcome.taken);
+			const targets = taken.map(({ to }) => to);
+			const reply = await questions.ask({ kind: 'taken', names: targets });
+			if (reply === 'no' || !(await mayLeave(taken))) break;
+			if (reply === 'yes' && !(await links.toReplace(targets.filter((name) => !isFolder(name))))) break;
 			outcome = await perform(how, reply === 'both' ? await withFreeNames(taken) : taken, changed, reply === 'yes');
 			done = [...done, ...outcome.done];
 		}
@@ -73,41 +84,60 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	}
 }
 
-/** The steps with a numbered target beside the one that is taken. */
-async function withFreeNames(steps: Step[]): Promise<Step[]> {
-	const free: Step[] = [];
+/** An answer holds for the files as they were when it was asked for, and not for what someone saves meanwhile. */
+async function withVersions(steps: Step[]): Promise<AskedStep[]> {
+	const versionOf = async (name: string) => {
+		const head = await api.head(name);
+		return head ? api.versionOf(head) : undefined;
+	};
+	const asked: AskedStep[] = [];
 	for (const { from, to } of steps) {
+		const [fromVersion, toVersion] = isFolder(from) ? [] : await Promise.all([versionOf(from), versionOf(to)]);
+		asked.push({ from, to, fromVersion, toVersion });
+	}
+	return asked;
+}
+
+/** The steps with a numbered target beside the one that is taken. */
+async function withFreeNames(steps: AskedStep[]): Promise<AskedStep[]> {
+	const free: AskedStep[] = [];
+	for (const { from, to, fromVersion } of steps) {
 		let number = 1;
 		while (await exists(await storedForm(numbered(to, number)))) number += 1;
-		free.push({ from, to: numbered(to, number) });
+		free.push({ from, to: numbered(to, number), fromVersion });
 	}
 	return free;
 }
 
 /** Nothing is done about the steps whose target is `taken`. With `over`, files are replaced and folders are merged instead. */
-async function perform(how: How, steps: Step[], changed: () => Promise<void>, over: boolean): Promise<{ done: Step[]; taken: Step[]; failed: Failure[] }> {
+async function perform(how: How, steps: AskedStep[], changed: () => Promise<void>, over: boolean): Promise<{ done: Step[]; taken: Step[]; failed: Failure[] }> {
 	const [taken, done, failed]: [Step[], Step[], Failure[]] = [[], [], []];
 	const forms = new Map<string, Promise<string>>();
 	/** Files that arrived from folders in which others failed. */
 	let partialFiles = 0;
+	/** Files that a merge has left, because their names were taken. */
+	let skipped = 0;
 	const one = steps.length === 1 ? (steps[0] as Step) : null;
 	const what = one ? shortName(one.from) : plural(steps.length, 'entry', 'entries');
 	const doing = how === 'copy' ? 'Copying' : renames(how, steps) ? 'Renaming' : 'Moving';
 	await toasts.during(`${doing} ${what}…`, async (tell) => {
-		await inTurns(steps, async ({ from, to }) => {
+		await inTurns(steps, async ({ from, to, fromVersion, toVersion }) => {
 			const step = { from, to };
 			try {
 				const stored = await storedForm(to, forms);
 				// A rename may change only the Unicode form.
 				if (stored !== from || how === 'copy') step.to = stored;
-				if (!isFolder(step.from)) await (over ? replace(how, step) : write(how, step, null));
+				if (!isFolder(step.from)) await write(how, { ...step, fromVersion, toVersion });
 				else if (!over && (await exists(step.to))) taken.push(step);
 				else {
 					const outcome = await api.folders[how](step.from, step.to, ({ done, total }) =>
 						tell(`${doing} ${shortName(step.from)}: ${count(done)} of ${plural(total, 'file')}…`, total > 0 ? done / total : 0)
 					);
-					for (const [name, problem] of outcome.problems) failed.push({ name, error: problem });
-					if (outcome.failed > 0) {
+					const problems = [...outcome.problems].filter(([, error]) => !(over && error instanceof ApiError && error.kind === 'exists'));
+					for (const [name, error] of problems) failed.push({ name, error });
+					const left = outcome.problems.size - problems.length;
+					skipped += left;
+					if (outcome.failed > left) {
 						partialFiles += outcome.done;
 						return;
 					}
@@ -115,6 +145,7 @@ async function perform(how: How, steps: Step[], changed: () => Promise<void>, ov
 				if (!taken.includes(step)) done.push(step);
 			} catch (error) {
 				if (error instanceof ApiError && error.status === 412) taken.push(step);
+				else if (fromVersion && error instanceof ApiError && error.status === 404) failed.push({ name: from, error: new Error(SOURCE_CHANGED) });
 				else failed.push({ name: step.from, error });
 			}
 		});
@@ -129,17 +160,13 @@ async function perform(how: How, steps: Step[], changed: () => Promise<void>, ov
 	const isComplete = done.length === steps.length;
 	const amount = isComplete ? what : done.length > 0 ? `${count(done.length)} of ${what}` : `only ${plural(partialFiles, 'file')} of ${what}`;
 	const text = renames(how, steps) && one ? `Renamed ${isComplete ? '' : `${amount} `}to ${shortName(one.to)}` : `${said} ${amount} to ${where}`;
-	const tone = isComplete ? 'good' : failed.length > 0 ? 'bad' : 'plain';
+	const rest = skipped > 0 ? `, except for ${plural(skipped, 'file')} with a name that exists there` : '';
+	const tone = isComplete && skipped === 0 ? 'good' : failed.length > 0 ? 'bad' : 'plain';
 	// What was put together cannot be told apart again.
-	toasts.show(text, tone, how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
+	toasts.show(text + rest, tone, how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
 	return { done, taken, failed };
 }
 
-const write = (how: How, { from, to }: Step, over: string | null, durability: Durability = settings.durability) =>
-	how === 'move' ? api.move(from, to, durability, over) : api.copy({ from }, to, durability, over ?? undefined);
-
-/** Replaces the version that is there now, and no other. */
-async function replace(how: How, step: Step): Promise<void> {
-	const there = await api.head(step.to);
-	await write(how, step, there ? api.versionOf(there) : null);
-}
+/** Replaces `toVersion`, or else nothing. */
+const write = (how: How, { from, to, fromVersion, toVersion }: AskedStep) =>
+	how === 'move' ? api.move(from, to, settings.durability, toVersion ?? null, fromVersion) : api.copy({ from }, to, settings.durability, toVersion);

@@ -4,7 +4,7 @@ import { count, plural } from '$lib/format/format';
 import { keptNames } from '$lib/format/history';
 import { isFolder, shortName } from '$lib/format/names';
 import type { Below } from './below.svelte';
-import { keepFolders, linkWarnings } from './leaving';
+import { keepFolders, LinkConsent } from './leaving';
 import { listNames, questions } from './questions.svelte';
 import { session } from './session.svelte';
 import { toasts, type Failure } from './toasts.svelte';
@@ -36,12 +36,13 @@ async function confirm(files: DoomedFile[], below: Below | null): Promise<Confli
 		const others = (await api.stat(name)).versions.map(({ version }) => version).filter((version) => version !== api.versionOf({ etag }));
 		if (others.length > 0) conflicts.set(name, others);
 	});
-	// The question about folders has spoken of links.
-	const consequences = below ? [] : await linkWarnings(names);
+	const consequences: string[] = [];
 	if (conflicts.size > 0) {
 		const subject = names.length === 1 ? 'It has' : `${listNames([...conflicts.keys()])} ${conflicts.size === 1 ? 'has' : 'have'}`;
 		consequences.push(`${subject} conflicting versions, and all are deleted. Undo brings back only the current one.`);
 	}
+	if (!below) return (await new LinkConsent().toLeave('Delete', names, consequences)) ? conflicts : null;
+	// The question about folders has spoken of links.
 	const isDeclined = consequences.length > 0 && (await questions.ask({ kind: 'confirm', verb: 'Delete', names, consequences })) === 'no';
 	return isDeclined ? null : conflicts;
 }
