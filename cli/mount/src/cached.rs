@@ -61,8 +61,12 @@ impl Drive {
                     self.read_ahead(&root, &start).await;
                 }
             };
-            let since = if self.store.own_changes.has_ended_within(&prefix) { now } else { began };
-            let (as_of, ()) = tokio::join!(self.confirm_cache(Some(since)), fill);
+            let since = if self.store.own_changes.has_ended_within(&prefix) {
+                Some(now)
+            } else {
+                (self.mode != WriteMode::WriteBack).then_some(began)
+            };
+            let (as_of, ()) = tokio::join!(self.confirm_cache(since), fill);
             if let Some(as_of) = as_of
                 && let Ok(page) = read()
             {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
@@ -18,7 +19,7 @@ use super::drive::Drive;
 use super::folder_times::FolderTimes;
 use super::inode::CACHE_TTL;
 use super::state;
-use super::store::NameCache;
+use super::store::{Entry, NameCache};
 
 /// The delay between requests, which limits their rate on a busy store.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -202,7 +203,12 @@ impl Feed {
         if !continues && !is_first_request {
             drive.tree.lock().note_missed_changes(SystemTime::now());
         }
-        store.names.lock().apply(&page.changes, Instant::now());
+        let changes = page
+            .changes
+            .iter()
+            .map(|change| (change.name.to_string(), shared_entry(drive, change)))
+            .collect();
+        store.names.lock().apply(changes, Instant::now());
         let foreign = page.changes.iter().filter(|change| !store.own_changes.has(change));
         for (path, at) in changed_folders(&store.top, foreign) {
             drive.tree.lock().note_foreign_change(path, at);
@@ -228,6 +234,14 @@ impl Feed {
             self.progress.lock().has_unsaved_changes = true;
         }
     }
+}
+
+/// The entry of a change. For this mount's own write the inode has an equal one, and sharing that halves their memory.
+fn shared_entry(drive: &Drive, change: &ChangedName) -> Option<Entry> {
+    let file = change.file.as_ref()?;
+    let path = file.name.as_str().strip_prefix(&drive.store.top).unwrap_or_default();
+    let known = drive.tree.lock().base(path.trim_end_matches('/'));
+    Some(known.filter(|known| **known == *file).unwrap_or_else(|| Arc::new(file.clone())))
 }
 
 /// A failed long poll must not make the programs' requests fail over to another node.

@@ -107,6 +107,8 @@ pub struct Inode {
     pub write_error: Errno,
     /// Its bytes have changed since it was last closed or synced.
     pub is_unflushed: bool,
+    /// A program has set its `mtime` since it was last opened.
+    pub has_time_set_since_open: bool,
     /// The unpublished changes. Publishing holds this lock, so reads and writes wait for it.
     pub spool: Arc<tokio::sync::Mutex<Option<Spool>>>,
 }
@@ -126,6 +128,7 @@ impl Inode {
             unwritten: Ranges::default(),
             write_error: Errno::EIO,
             is_unflushed: false,
+            has_time_set_since_open: false,
             spool,
         }
     }

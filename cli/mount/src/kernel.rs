@@ -425,7 +425,7 @@ impl Filesystem for Kernel {
                 Some(writer) => drive.close(number.0, closer, writer).await,
                 // A reader's close must not publish what another program is still writing.
                 None => {
-                    drive.publish_attributes(number.0).await;
+                    drive.close_reader(number.0).await;
                     Ok(())
                 }
             };

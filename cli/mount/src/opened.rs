@@ -60,16 +60,36 @@ impl Drive {
         if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.journal, size)) }
     }
 
-    /// Publishes a file's deferred time or mode: at a `close`, and before its bytes are used, since a dirty inode is not revalidated.
+    fn has_deferred_attributes(&self, number: u64) -> bool {
+        self.queue.lock().write(number).is_some_and(|write| !write.is_ordered())
+    }
+
+    /// Whether a file has a deferred time or mode, and a majority says that its version is still the head.
+    async fn is_deferred_on_head(&self, number: u64) -> bool {
+        let base = self.tree.lock().get(number).ok().and_then(|inode| inode.base.clone());
+        match base {
+            Some(base) if self.has_deferred_attributes(number) => self.store.is_head(&base).await,
+            _ => false,
+        }
+    }
+
+    /// Publishes a deferred time or mode, as before the file's bytes are used: a dirty inode is not revalidated.
     ///
-    /// A failure is only listed in the status, because the caller may be a reader that has not made the change.
-    pub async fn publish_attributes(&self, number: u64) {
-        let is_deferred = self.queue.lock().write(number).is_some_and(|write| !write.is_ordered());
-        if is_deferred
+    /// A failure is only listed in the status, because the caller may not have made the change.
+    async fn publish_attributes(&self, number: u64) {
+        if self.has_deferred_attributes(number)
             && !self.store.is_read_only
             && let Ok(_guard) = self.lock_path(number).await
         {
             let _ = self.publish(number, PublishTrigger::Finished, None).await;
+        }
+    }
+
+    /// A descriptor that only reads is closed. That publishes a time that was set while it was open, by which other machines
+    /// tell versions apart. A mode waits, because rsync sets it this way just before its rename.
+    pub async fn close_reader(&self, number: u64) {
+        if self.tree.lock().get(number).is_ok_and(|inode| inode.has_time_set_since_open) {
+            self.publish_attributes(number).await;
         }
     }
 
@@ -81,10 +101,13 @@ impl Drive {
         if writes {
             self.wait_for_room_unless_queued(number).await?;
         }
-        self.publish_attributes(number).await;
+        if writes || !self.is_deferred_on_head(number).await {
+            self.publish_attributes(number).await;
+        }
         self.revalidate(number, thread).await?;
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
+        inode.has_time_set_since_open = false;
         inode.writers += usize::from(writes);
         Ok(!std::mem::take(&mut inode.has_stale_pages))
     }
@@ -310,6 +333,7 @@ impl Drive {
                 let resize = |spool: &mut Spool| spool.resize(change.size.unwrap_or(spool.size()));
                 let note = |inode: &mut Inode| {
                     change.apply(&mut inode.stat);
+                    inode.has_time_set_since_open |= change.mtime.is_some();
                     if let Some(size) = change.size {
                         inode.is_unflushed = true;
                         inode.unwritten.cut(size);

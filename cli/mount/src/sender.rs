@@ -24,8 +24,11 @@ const HOLD: Duration = Duration::from_millis(250);
 /// The writes that wait for a page or are in one.
 const PAGED_WRITES: usize = 512;
 
-/// The writes or deletes that have a request of their own at a time.
+/// The writes that have a request of their own at a time.
 const SINGLE_REQUESTS: usize = 16;
+
+/// Deletes that arrive together share the nodes' commits.
+const CONCURRENT_DELETES: usize = 64;
 
 /// The pages of the last round, with their client. The next round keeps them, because they have learned their size.
 pub type RoundPages = Option<(Arc<Client>, Arc<Pages>)>;
@@ -128,7 +131,7 @@ impl Drive {
                 return outcome;
             }
             // Deletes go first, since they may make room.
-            for (jobs, at_once) in [(deletes, SINGLE_REQUESTS), (writes, PAGED_WRITES)] {
+            for (jobs, at_once) in [(deletes, CONCURRENT_DELETES), (writes, PAGED_WRITES)] {
                 let sends =
                     stream::iter(jobs).map(|job| self.send_job(job, &pages)).buffer_unordered(at_once);
                 outcome = sends.fold(outcome, async |outcome, sent| outcome.and(sent)).await;

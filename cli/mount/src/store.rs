@@ -177,7 +177,7 @@ impl Store {
     }
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
-    async fn is_head(&self, entry: &FileEntry) -> bool {
+    pub async fn is_head(&self, entry: &FileEntry) -> bool {
         let client = self.client.get();
         // A mount of a past time never changes.
         if client.as_of.is_some() {

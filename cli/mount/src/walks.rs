@@ -12,7 +12,7 @@ use kepler_local::paths::is_within;
 use super::inode::CACHE_TTL;
 
 /// The number of lookups that makes a walk, and the number of uncached ones before each read-ahead.
-const MIN_RUN: u16 = 8;
+const MIN_RUN: u32 = 8;
 
 /// The maximum number of tracked threads.
 const MAX_WALKS: usize = 256;
@@ -25,10 +25,12 @@ struct Walk {
     root: Option<String>,
     last_listed: Option<String>,
     last_lookup: String,
-    lookups: u16,
+    lookups: u32,
+    /// The value of `lookups` at the last read-ahead of the following names.
+    read_ahead_at: Option<u32>,
     /// The lookups that the cache could not answer since the last read-ahead, and how many of the latest were ascending.
-    misses: u16,
-    ascending_misses: u16,
+    misses: u32,
+    ascending_misses: u32,
     last_miss: String,
 }
 
@@ -41,6 +43,7 @@ impl Walk {
             last_listed: None,
             last_lookup: String::new(),
             lookups: 0,
+            read_ahead_at: None,
             misses: 0,
             ascending_misses: 0,
             last_miss: String::new(),
@@ -100,10 +103,16 @@ impl Walks {
     /// Notes a lookup that the cache could not answer. Random access rarely gives [`ReadAhead::Following`].
     pub fn note_miss(&mut self, thread: u32, path: &str, now: Instant) -> Option<ReadAhead> {
         let walk = self.of(thread, now);
-        walk.ascending_misses = if path > walk.last_miss.as_str() { walk.ascending_misses + 1 } else { 1 };
+        let is_ascending = path > walk.last_miss.as_str();
+        walk.ascending_misses = if is_ascending { walk.ascending_misses + 1 } else { 1 };
         walk.misses += 1;
         path.clone_into(&mut walk.last_miss);
-        if walk.ascending_misses >= MIN_RUN {
+        // The walk has come to the end of a page that served it.
+        let continues = walk.misses == 1
+            && is_ascending
+            && walk.read_ahead_at.is_some_and(|at| walk.lookups - at >= MIN_RUN);
+        if continues || walk.ascending_misses >= MIN_RUN {
+            walk.read_ahead_at = Some(walk.lookups);
             (walk.misses, walk.ascending_misses) = (0, 0);
             Some(ReadAhead::Following)
         } else if walk.misses >= MIN_RUN {
@@ -161,6 +170,25 @@ mod tests {
             assert_eq!(walk, (start + began * STEP, root.to_owned()), "{number}");
         }
         assert_eq!(walks.note_listing(THREAD, "ab", false, start + 6 * STEP).0, start + 5 * STEP);
+    }
+
+    #[test]
+    fn a_walk_that_has_used_up_a_page_gets_the_next_at_once() {
+        let mut walks = Walks::default();
+        let now = Instant::now();
+        let mut covered = 0..0;
+        let mut misses = 0;
+        for number in 0..1_000 {
+            let path = format!("{number:04}");
+            walks.note_lookup(THREAD, &path, now);
+            if !covered.contains(&number) {
+                misses += 1;
+                if walks.note_miss(THREAD, &path, now) == Some(ReadAhead::Following) {
+                    covered = number..number + 100;
+                }
+            }
+        }
+        assert_eq!(misses, MIN_RUN + 9);
     }
 
     #[test]

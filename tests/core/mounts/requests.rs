@@ -137,7 +137,7 @@ async fn times_and_modes_share_a_rename_or_a_page_and_outlive_the_mount() -> Res
         let draft = mount.path("draft");
         File::create_new(&draft)?.write_all(b"text")?;
         ensure!(mount.command("touch").args(["--no-create", "--date=@0"]).arg(&draft).status()?.success());
-        fs::set_permissions(&draft, Permissions::from_mode(0o640))?;
+        File::open(&draft)?.set_permissions(Permissions::from_mode(0o640))?;
         fs::rename(draft, mount.path(&number.to_string()))?;
     }
     ensure!(writes() < 4 * FILES && stored(0)? == (0o640, 0));

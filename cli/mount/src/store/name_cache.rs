@@ -8,16 +8,16 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kepler_protocol::api::{ChangedName, FileEntry, Listing};
+use kepler_protocol::api::{FileEntry, Listing};
 use rangemap::RangeSet;
 
 use super::{Entry, FolderPage, PAGE_NAMES, StoreItem};
 
-/// Beyond this estimate of its memory, the cache starts again. It then has about 50,000 names.
-const MAX_BYTES: usize = 40 << 20;
+/// Beyond this estimate of its memory, the cache starts again. It then has about 40,000 names.
+const MAX_BYTES: usize = 48 << 20;
 
 /// What an entry or a range takes besides its text.
-const OVERHEAD_BYTES: usize = 600;
+const OVERHEAD_BYTES: usize = 1000;
 
 /// How long a change is kept for pages that are on their way, and may lack it. A page that takes longer is not recorded.
 const REPLAY_FOR: Duration = Duration::from_secs(5);
@@ -87,16 +87,15 @@ impl NameCache {
         missed.into_iter().for_each(|(name, entry)| self.set(&name, entry));
     }
 
-    /// Applies the feed's next page.
-    pub fn apply(&mut self, changes: &[ChangedName], now: Instant) {
+    /// Applies the feed's next page: names, each with its entry unless it is deleted.
+    pub fn apply(&mut self, changes: Vec<(String, Option<Entry>)>, now: Instant) {
         if let Some(oldest) = now.checked_sub(REPLAY_FOR) {
             self.recent.retain(|_, (at, _)| *at >= oldest);
             self.recent_since = self.recent_since.max(oldest);
         }
-        for change in changes {
-            let entry = change.file.clone().map(Arc::new);
-            self.set(change.name.as_str(), entry.clone());
-            self.recent.insert(change.name.to_string(), (now, entry));
+        for (name, entry) in changes {
+            self.set(&name, entry.clone());
+            self.recent.insert(name, (now, entry));
         }
         if self.recent.len() * OVERHEAD_BYTES > MAX_BYTES / 4 {
             self.recent.clear();
@@ -263,9 +262,8 @@ mod tests {
         }
     }
 
-    fn change(name: &str, size: Option<u64>) -> ChangedName {
-        let file = size.map(|size| entry(name, size));
-        serde_json::from_value(serde_json::json!({ "name": name, "file": file })).unwrap()
+    fn change(name: &str, size: Option<u64>) -> Vec<(String, Option<Entry>)> {
+        vec![(name.to_owned(), size.map(|size| Arc::new(entry(name, size))))]
     }
 
     fn random_path(rng: &mut fastrand::Rng) -> String {
@@ -302,7 +300,7 @@ mod tests {
                 let size = (rng.u8(..3) > 0).then_some(version);
                 names.remove(&name);
                 names.extend(size.map(|size| (name.clone(), size)));
-                cache.apply(&[change(&name, size)], now + REPLAY_FOR * (version as u32 * 2));
+                cache.apply(change(&name, size), now + REPLAY_FOR * (version as u32 * 2));
                 cache.record(query, &page, now + REPLAY_FOR * (version as u32 * 2));
 
                 let path = random_path(&mut rng);
@@ -339,8 +337,8 @@ mod tests {
     fn a_page_that_may_lack_a_forgotten_change_is_not_recorded() {
         let asked = Instant::now();
         let mut cache = NameCache::new(asked);
-        cache.apply(&[change("a", None)], asked);
-        cache.apply(&[], asked + 2 * REPLAY_FOR);
+        cache.apply(change("a", None), asked);
+        cache.apply(Vec::new(), asked + 2 * REPLAY_FOR);
         cache.record(flat(""), &page_of(&[("a".to_owned(), 1)].into(), flat("")), asked);
         assert!(cache.item("a").is_err());
     }
