@@ -175,7 +175,7 @@ fn a_marked_write_does_not_take_equal_bytes_of_another_client_for_its_own() {
 fn a_conditional_write_does_not_win_beside_another_winner() {
     let mut cluster = Cluster::new(Some("ours"), &[]);
     cluster.head.get_mut().as_mut().unwrap().conflicts = 1;
-    let mut attempts = Attempts { unanswered: vec![("lost".to_owned(), 0)], unused: None };
+    let mut attempts = Attempts { unanswered: vec![("lost".to_owned(), 0)], ..Attempts::default() };
     let base = Base::Condition(Condition::Absent);
     let mut write = Write { base, attributes: Attributes::default(), marked_size: None };
     assert!(block_on(attempts.settle(&mut write, &mut cluster)).is_err_and(|error| is_outdated(&error)));
