@@ -82,7 +82,8 @@ impl Drive {
         let now = Instant::now();
         // A mount of a past time has no feed, and never changes.
         let Some(feed) = &self.feed else { return Some(now) };
-        feed.confirm(self, now.checked_sub(RENEW_AFTER).max(since).unwrap_or(now)).await
+        self.deadlines.check_online().ok()?;
+        feed.confirm(self.feed_target(), now.checked_sub(RENEW_AFTER).max(since).unwrap_or(now)).await
     }
 
     /// Reads a page of all names with a prefix into the cache, from `start` on.

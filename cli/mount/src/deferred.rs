@@ -52,10 +52,8 @@ impl Drive {
         let order = if self.has_content(number, spool) { WriteOrder::Plain } else { WriteOrder::Attributes };
         let is_deferred =
             self.writes_back(&path) || order == WriteOrder::Attributes && self.defers_attributes(&path);
-        if is_deferred {
-            self.enqueue(number, spool, order)?;
-        }
-        Ok(is_deferred)
+        // On a full disk the change cannot be recorded.
+        Ok(is_deferred && self.enqueue(number, spool, order).is_ok())
     }
 
     /// Whether more than a time or a mode has changed.

@@ -3,6 +3,7 @@
 //! Lock order: the round, a path, a spool, the feed's progress, the tree, the queue. The last three are never held across an
 //! `await`.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,13 +15,14 @@ use tokio::sync::Notify;
 
 use super::WriteMode;
 use super::deadline::Deadlines;
-use super::feed::Feed;
+use super::feed::{Feed, FeedTarget};
 use super::inode::{CACHE_TTL, Stat};
 use super::journal::{Journal, RecordFile};
 use super::locks::{Access, PathGuard, PathLocks};
 use super::queue::Queue;
 use super::reader::Reader;
 use super::sender::RoundPages;
+use super::status::PendingFile;
 use super::store::Store;
 use super::tree::{STATUS, Tree};
 use super::unfinished::UnfinishedFiles;
@@ -41,6 +43,8 @@ pub struct Drive {
     /// The state folder, which holds the spools and their records.
     pub(super) journal: Arc<Journal>,
     pub(super) queue: Mutex<Queue<RecordFile>>,
+    /// Deferred deletions that were given up, until an `fsync` of a folder has reported them.
+    pub(super) dropped: Mutex<VecDeque<PendingFile>>,
     /// Notified when the queue gets a change.
     pub(super) queued: Notify,
     /// Held while the queue is being sent.
@@ -75,6 +79,7 @@ impl Drive {
             mode,
             journal,
             queue: Mutex::default(),
+            dropped: Mutex::default(),
             queued: Notify::new(),
             round: None.into(),
             tree: Mutex::new(Tree::new()),
@@ -83,6 +88,10 @@ impl Drive {
             walks: Mutex::default(),
             owner,
         }
+    }
+
+    pub(super) const fn feed_target(&self) -> FeedTarget<'_> {
+        FeedTarget { store: &self.store, tree: &self.tree }
     }
 
     /// Fails with `ENOENT` if the inode was deleted.
@@ -179,6 +188,9 @@ impl Drive {
                         Some(found) => Some(tree.learn(path, found)),
                         None => tree.confirm(path, None),
                     };
+                    if known.0.is_some() && number != known.0 {
+                        self.store.own_changes.note_seen(&self.store.name(path)?);
+                    }
                     return then(tree, number);
                 }
                 (known, tree.found(path))

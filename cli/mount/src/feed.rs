@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Options;
-use super::drive::Drive;
 use super::folder_times::FolderTimes;
 use super::inode::CACHE_TTL;
 use super::state;
-use super::store::{Entry, NameCache};
+use super::store::{Entry, NameCache, Store};
+use super::tree::Tree;
 
 /// The delay between requests, which limits their rate on a busy store.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -86,6 +86,13 @@ struct FeedProgress {
     has_unsaved_changes: bool,
 }
 
+/// What the feed keeps current.
+#[derive(Clone, Copy)]
+pub struct FeedTarget<'a> {
+    pub store: &'a Store,
+    pub tree: &'a Mutex<Tree>,
+}
+
 /// A long poll and the calls that need a confirmation share one cursor.
 pub struct Feed {
     file: PathBuf,
@@ -119,18 +126,18 @@ impl Feed {
     }
 
     /// Reads the changes that are waiting, if a node answers soon, and saves the times.
-    pub async fn catch_up(&self, drive: &Drive, client: &Client) {
+    pub async fn catch_up(&self, target: FeedTarget<'_>, client: &Client) {
         let read_all =
-            async { while self.read_page(drive, client, false).await.is_ok_and(|has_more| has_more) {} };
+            async { while self.read_page(target, client, false).await.is_ok_and(|has_more| has_more) {} };
         let _ = timeout(CATCH_UP_WITHIN, read_all).await;
-        self.save(drive);
+        self.save(target);
     }
 
     /// Reads changes as they happen, for ever.
-    pub async fn follow(&self, drive: &Drive, client: &Client) {
+    pub async fn follow(&self, target: FeedTarget<'_>, client: &Client) {
         let mut may_wait = true;
         loop {
-            let read = self.read_page(drive, client, may_wait).await;
+            let read = self.read_page(target, client, may_wait).await;
             // The node may have refused only the long poll, so retry without waiting.
             may_wait = read.is_ok();
             let must_save = {
@@ -138,7 +145,7 @@ impl Feed {
                 progress.has_unsaved_changes && progress.saved_at.elapsed() >= SAVE_EVERY
             };
             if must_save {
-                self.save(drive);
+                self.save(target);
             }
             match read {
                 Ok(true) => {}
@@ -150,7 +157,7 @@ impl Feed {
 
     /// Applies every change that was acknowledged before `since`. Returns the time until which all are applied, or `None` if no
     /// majority has confirmed that within the last second.
-    pub async fn confirm(&self, drive: &Drive, since: Instant) -> Option<Instant> {
+    pub async fn confirm(&self, target: FeedTarget<'_>, since: Instant) -> Option<Instant> {
         let confirmed = || {
             self.progress.lock().complete_until.filter(|until| *until >= since && until.elapsed() < CACHE_TTL)
         };
@@ -158,10 +165,11 @@ impl Feed {
             return Some(until);
         }
         let _turn = self.confirming.lock().await;
-        if confirmed().is_none() && self.may_confirm() && drive.deadlines.check_online().is_ok() {
-            let client = drive.store.client.get();
-            let read_all =
-                async { while self.read_page(drive, &client, false).await.is_ok_and(|has_more| has_more) {} };
+        if confirmed().is_none() && self.may_confirm() {
+            let client = target.store.client.get();
+            let read_all = async {
+                while self.read_page(target, &client, false).await.is_ok_and(|has_more| has_more) {}
+            };
             let _ = timeout(CACHE_TTL, read_all).await;
             let has_failed = confirmed().is_none();
             self.progress.lock().failed_at = has_failed.then(Instant::now);
@@ -175,8 +183,8 @@ impl Feed {
     }
 
     /// Returns whether more changes may be waiting.
-    async fn read_page(&self, drive: &Drive, client: &Client, may_wait: bool) -> Result<bool> {
-        let store = &drive.store;
+    async fn read_page(&self, target: FeedTarget<'_>, client: &Client, may_wait: bool) -> Result<bool> {
+        let store = target.store;
         let asked = Instant::now();
         let (cursor, is_first_request) = {
             let mut progress = self.progress.lock();
@@ -201,17 +209,17 @@ impl Feed {
             *store.names.lock() = NameCache::new(Instant::now());
         }
         if !continues && !is_first_request {
-            drive.tree.lock().note_missed_changes(SystemTime::now());
+            target.tree.lock().note_missed_changes(SystemTime::now());
         }
         let changes = page
             .changes
             .iter()
-            .map(|change| (change.name.to_string(), shared_entry(drive, change)))
+            .map(|change| (change.name.to_string(), shared_entry(target, change)))
             .collect();
         store.names.lock().apply(changes, Instant::now());
         let foreign = page.changes.iter().filter(|change| !store.own_changes.has(change));
         for (path, at) in changed_folders(&store.top, foreign) {
-            drive.tree.lock().note_foreign_change(path, at);
+            target.tree.lock().note_foreign_change(path, at);
         }
         if !page.more && answer.has_majority {
             store.own_changes.forget_before(asked);
@@ -221,14 +229,14 @@ impl Feed {
         Ok(page.more)
     }
 
-    fn save(&self, drive: &Drive) {
+    fn save(&self, target: FeedTarget<'_>) {
         let saved = {
             let mut progress = self.progress.lock();
             progress.has_unsaved_changes = false;
             progress.saved_at = Instant::now();
             let FeedPosition { cursor, scope, .. } = &progress.position;
-            let times = drive.tree.lock().folder_times().clone();
-            SavedFeed { top: drive.store.top.clone(), cursor: cursor.clone(), scope: scope.clone(), times }
+            let times = target.tree.lock().folder_times().clone();
+            SavedFeed { top: target.store.top.clone(), cursor: cursor.clone(), scope: scope.clone(), times }
         };
         if state::save(&self.file, &saved).is_err() {
             self.progress.lock().has_unsaved_changes = true;
@@ -237,10 +245,10 @@ impl Feed {
 }
 
 /// The entry of a change. For this mount's own write the inode has an equal one, and sharing that halves their memory.
-fn shared_entry(drive: &Drive, change: &ChangedName) -> Option<Entry> {
+fn shared_entry(target: FeedTarget<'_>, change: &ChangedName) -> Option<Entry> {
     let file = change.file.as_ref()?;
-    let path = file.name.as_str().strip_prefix(&drive.store.top).unwrap_or_default();
-    let known = drive.tree.lock().base(path.trim_end_matches('/'));
+    let path = file.name.as_str().strip_prefix(&target.store.top).unwrap_or_default();
+    let known = target.tree.lock().base(path.trim_end_matches('/'));
     Some(known.filter(|known| **known == *file).unwrap_or_else(|| Arc::new(file.clone())))
 }
 

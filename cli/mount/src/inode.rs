@@ -73,17 +73,21 @@ impl Stat {
         Ok(attributes)
     }
 
-    /// The attributes that `head` gets from a change of time or mode that was made on `base`. If another client has replaced
-    /// the bytes since, the time is no longer true of them, and only a changed mode counts. `None` if nothing is left.
+    /// The attributes that `head` gets from a change of time or mode that was made on `base`. What this change has left alone
+    /// stays as `head` has it. If another client has replaced the bytes, the time is no longer true of them. `None` if nothing
+    /// is left.
     pub fn attributes_over(&self, base: Option<&Entry>, head: &Entry) -> Result<Option<Attributes>> {
-        let of = |entry: &Entry| Self::of(&StoreItem::File(Arc::clone(entry)));
-        if base.is_some_and(|base| has_same_bytes(base, head)) {
-            return self.attributes(Some(head)).map(Some);
+        let before = Self::of(&base.cloned().map_or(StoreItem::Folder(None), StoreItem::File));
+        let has_mode = self.mode != before.mode;
+        let has_time = self.mtime != before.mtime && base.is_none_or(|base| has_same_bytes(base, head));
+        let mut merged = Self::of(&StoreItem::File(Arc::clone(head)));
+        if has_mode {
+            merged.mode = self.mode;
         }
-        if self.mode == base.map_or_else(|| Self::of(&StoreItem::Folder(None)), of).mode {
-            return Ok(None);
+        if has_time {
+            merged.mtime = self.mtime;
         }
-        Self { mode: self.mode, ..of(head) }.attributes(Some(head)).map(Some)
+        (has_mode || has_time).then(|| merged.attributes(Some(head))).transpose()
     }
 }
 

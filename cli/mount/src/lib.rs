@@ -186,7 +186,7 @@ pub async fn serve(
 
 async fn catch_up(drive: &Drive, client: &Client) {
     if let Some(feed) = &drive.feed {
-        feed.catch_up(drive, client).await;
+        feed.catch_up(drive.feed_target(), client).await;
     }
 }
 
@@ -342,7 +342,7 @@ async fn follow(drive: &Drive, login: &mut MountLogin, feed_client: &mut Client)
 /// Never returns.
 async fn follow_feed(drive: &Drive, client: &Client) {
     match &drive.feed {
-        Some(feed) => feed.follow(drive, client).await,
+        Some(feed) => feed.follow(drive.feed_target(), client).await,
         None => std::future::pending().await,
     }
 }

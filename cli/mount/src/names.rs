@@ -74,8 +74,10 @@ impl Drive {
         let mut slot = self.spool(made.ino.0).await?;
         self.tree.lock().mark_dirty(made.ino.0);
         let spool = slot.insert(spool);
-        if stat.kind == FileType::Directory {
-            self.enqueue(made.ino.0, spool, WriteOrder::Plain)?;
+        if stat.kind == FileType::Directory && self.enqueue(made.ino.0, spool, WriteOrder::Plain).is_err() {
+            // The disk is too full for its record. If this fails too, the status lists it.
+            drop(slot);
+            let _ = self.publish(made.ino.0, PublishTrigger::Now, None).await;
         }
         Ok(made)
     }
@@ -136,11 +138,14 @@ impl Drive {
         if self.writes_back(&path) {
             // The kernel's entry may be of a file that has become a conflict copy.
             number.ok_or(Errno::ESTALE)?;
-            if stored.is_some() {
-                self.enqueue_deletion(path.clone(), stored)?;
+            let queued =
+                stored.clone().map_or(Ok(()), |seen| self.enqueue_deletion(path.clone(), Some(seen)));
+            // On a full disk, it is deleted at once if it need not wait.
+            if queued.is_ok() || self.queue.lock().has_ordered(u64::MAX) {
+                queued?;
+                // An attempt that got no answer is deleted as a stray.
+                return self.remove(parent, &path).await;
             }
-            // An attempt that got no answer is deleted as a stray.
-            return self.remove(parent, &path).await;
         }
         let is_only_here = stored.is_none() && is_unsent == Some(true);
         let was_there =

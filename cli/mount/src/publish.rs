@@ -14,6 +14,7 @@ use kepler_local::paths::conflict_path;
 use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_protocol::name::Name;
 use kepler_requests::ErrorExt as _;
+use kepler_terminal::output::complain;
 use kepler_transfer::attempts::random_id;
 use kepler_transfer::upload::{OversizedBodyError, Pages};
 
@@ -22,7 +23,7 @@ use super::drive::Drive;
 use super::inode::Stat;
 use super::interrupt::interruptible;
 use super::reader::{MissingChunk, ReadPattern};
-use super::retry::{errno, is_outdated};
+use super::retry::{errno, is_forbidden, is_outdated};
 use super::spool::Spool;
 use super::store::{Attempts, Content, Draft, Entry, OriginGone, StoreItem};
 
@@ -117,7 +118,7 @@ impl Drive {
         if sent.as_ref().is_err_and(|error| is_outdated(error) || error.is::<BaseCollected>()) {
             sent = async {
                 if !self.has_content(number, spool) {
-                    return self.send_mode_to_new_head(number, spool).await.map(|()| None);
+                    return self.send_attributes_to_new_head(number, spool).await.map(|()| None);
                 }
                 is_whole = self.make_conflict_copy(number, spool).await?;
                 self.send(number, spool, None).await.map(Some)
@@ -131,6 +132,20 @@ impl Drive {
                 }
                 self.clear_spool(number, &mut slot)?;
                 if is_whole { Ok(()) } else { Err(Errno::EIO) }
+            }
+            // No bytes would be lost, and it could never be sent.
+            Err(error)
+                if is_forbidden(&error) && !self.has_content(number, spool) && !self.is_ordered(number) =>
+            {
+                if let Ok(inode) = self.tree.lock().get(number) {
+                    let path = inode.path.as_deref().unwrap_or_default();
+                    complain(&format!(
+                        "kepler: warning: {path}: its new time or mode was not stored: {error:#}"
+                    ));
+                    inode.stat = inode.found().as_ref().map_or(inode.stat, Stat::of);
+                }
+                self.clear_spool(number, &mut slot)?;
+                Err(errno(error))
             }
             Err(error) => {
                 self.persist(number, spool, &format!("{error:#}"));
@@ -164,19 +179,38 @@ impl Drive {
         Ok(())
     }
 
-    /// Settles a change of time or mode whose version another client has replaced or deleted. It is not worth a conflict copy.
-    async fn send_mode_to_new_head(&self, number: u64, spool: &mut Spool) -> Result<()> {
+    /// Settles a change of time or mode whose version is no longer the head. It is not worth a conflict copy.
+    async fn send_attributes_to_new_head(&self, number: u64, spool: &mut Spool) -> Result<()> {
         let (path, base, stat) = self.describe(number)?;
         let name = self.name(&path, stat.kind)?;
-        if let Some(head) = self.store.entry(&name).await?
-            && let Some(attributes) = stat.attributes_over(base.as_ref(), &head)?
-        {
-            let content = if head.size == 0 { Content::Empty } else { Content::Unchanged };
-            let draft = Draft { name, size: head.size, base: Some(head), attributes, content, pages: None };
-            self.store.write(draft, &mut spool.attempts).await?;
+        let mut head = self.store.entry(&name).await?;
+        match &head {
+            Some(base_now) => {
+                if let Some(attributes) = stat.attributes_over(base.as_ref(), base_now)? {
+                    let size = base_now.size;
+                    let draft = Draft {
+                        name,
+                        base: head,
+                        size,
+                        attributes,
+                        content: Content::Unchanged,
+                        pages: None,
+                    };
+                    head = Some(self.store.write(draft, &mut spool.attempts).await?);
+                }
+            }
+            None => complain(&format!(
+                "kepler: warning: {path}: its new time or mode was not stored, because another machine has moved or deleted it"
+            )),
         }
-        if stat.kind != FileType::Directory {
-            self.tree.lock().unlist(number, Some(path));
+        let mut tree = self.tree.lock();
+        if tree.number(&path) == Some(number) {
+            let found = if stat.kind == FileType::Directory {
+                Some(StoreItem::Folder(head))
+            } else {
+                head.map(StoreItem::File)
+            };
+            tree.confirm(&path, found.as_ref());
         }
         Ok(())
     }
@@ -300,10 +334,10 @@ impl Drive {
         let attributes = stat.attributes(base.as_ref())?;
         let size = if stat.kind == FileType::RegularFile { spool.size() } else { 0 };
         let file = spool.path().to_owned();
-        let content = if size == 0 {
-            Content::Empty
-        } else if base.as_ref().is_some_and(|base| spool.has_bytes_of(base)) {
+        let content = if base.is_some() && !self.has_content(number, spool) {
             Content::Unchanged
+        } else if size == 0 {
+            Content::Empty
         } else if size <= SMALL_BYTES as u64 && spool.unchanged().is_empty() {
             Content::Bytes(spool.read_whole()?)
         } else {

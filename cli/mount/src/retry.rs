@@ -63,6 +63,11 @@ pub fn is_transient(error: &Error) -> bool {
     matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage()
 }
 
+/// Whether the store does not allow a change, so that repeating it is pointless.
+pub fn is_forbidden(error: &Error) -> bool {
+    matches!(error.status(), Some(403 | 423))
+}
+
 /// Whether a failed or timed-out request was applied.
 pub fn effect(error: &Error) -> Effect {
     match error.downcast_ref() {

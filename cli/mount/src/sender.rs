@@ -16,7 +16,7 @@ use super::interrupt::interruptible;
 use super::locks::Access;
 use super::publish::PublishTrigger;
 use super::queue::{Job, WriteOrder};
-use super::retry::errno;
+use super::retry::{errno, is_forbidden};
 
 /// A change stays here for between one and two of these, so that the calls that follow it can share its write.
 const HOLD: Duration = Duration::from_millis(250);
@@ -85,11 +85,14 @@ impl Drive {
     pub async fn sync_folder(&self, number: u64) -> Result<(), Errno> {
         self.drain().await?;
         self.flush(number).await?;
-        if self.mode == WriteMode::WriteBack && self.tree.lock().failures() > 0 {
-            Err(Errno::EIO)
-        } else {
-            Ok(())
+        if self.mode != WriteMode::WriteBack {
+            return Ok(());
         }
+        let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
+        let tree = self.tree.lock();
+        let has_failed =
+            tree.failures() > 0 || tree.waiting("").any(|(.., inode)| inode.failed_write().is_some());
+        if has_dropped || has_failed { Err(Errno::EIO) } else { Ok(()) }
     }
 
     /// Waits until the queue takes another change. The caller must hold no lock.
@@ -169,13 +172,23 @@ impl Drive {
         let _guard =
             self.paths.lock(Access::Exclusive, || Ok([key.trim_end_matches('/').to_owned()])).await?;
         let seen = self.queue.lock().deletions().get(key).and_then(|deletion| deletion.seen.clone());
-        if let Some(seen) = seen
-            && let Err(error) = self.store.delete_seen(&self.store.name(key)?, &seen).await
-        {
-            if let Some(deletion) = self.queue.lock().deletion_mut(key) {
-                deletion.problem = Some(format!("{error:#}"));
+        let deleted = match seen {
+            Some(seen) => self.store.delete_seen(&self.store.name(key)?, &seen).await,
+            None => Ok(true),
+        };
+        match deleted {
+            Ok(true) => {}
+            Ok(false) => self.report_dropped(key, "not deleted, because another machine has saved it"),
+            // The name shows again. It could not be taken out of the queue otherwise.
+            Err(error) if is_forbidden(&error) => {
+                self.report_dropped(key, &format!("not deleted: {error:#}"))
             }
-            return Err(errno(error));
+            Err(error) => {
+                if let Some(deletion) = self.queue.lock().deletion_mut(key) {
+                    deletion.problem = Some(format!("{error:#}"));
+                }
+                return Err(errno(error));
+            }
         }
         let sent = self.queue.lock().finish_deletion(key);
         Ok(sent.map_or(Ok(()), |mut deletion| deletion.record.remove())?)

@@ -14,7 +14,7 @@ pub struct Status {
 }
 
 /// A file or folder with unpublished changes.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct PendingFile {
     /// Relative to the mount's root.
     pub name: String,

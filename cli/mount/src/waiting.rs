@@ -10,6 +10,7 @@ use fuser::FileType;
 use futures::StreamExt as _;
 use kepler_local::item::Time;
 use kepler_terminal::output::complain;
+use kepler_transfer::strays::remember;
 
 use super::deferred::{DELETION_EXTENSION, DeletionRecord};
 use super::drive::Drive;
@@ -21,6 +22,9 @@ use super::store::StoreItem;
 use super::unfinished::{Cause, UnfinishedFiles};
 
 const CONCURRENT_RETRIES: usize = 8;
+
+/// The status lists so many deletions that were given up. The log has all.
+const MAX_DROPPED: usize = 256;
 
 impl PendingFile {
     fn of(path: &str, inode: &Inode, problem: Option<&String>) -> Self {
@@ -73,24 +77,49 @@ pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
 
 impl Drive {
     pub fn status(&self) -> Status {
-        let mut waiting: Vec<_> = {
+        let mut waiting = Vec::new();
+        let obstacle = self.obstacle();
+        {
             let tree = self.tree.lock();
-            tree.waiting("")
-                .map(|(number, path, inode)| PendingFile::of(path, inode, tree.problem(number)))
-                .collect()
-        };
+            for (number, path, inode) in tree.waiting("") {
+                let is_held_back = self.queue.lock().write(number).is_some_and(|write| write.waits());
+                let problem = tree.problem(number).or(if is_held_back { obstacle.as_ref() } else { None });
+                waiting.push(PendingFile::of(path, inode, problem));
+            }
+        }
         waiting.extend(self.pending_deletions());
         waiting.extend(self.unfinished.list());
         Status { folder: self.store.top.clone(), nodes: self.store.client.get().nodes.to_string(), waiting }
     }
 
+    /// Why renames and deletes are not sent, if a write that they wait for has failed.
+    fn obstacle(&self) -> Option<String> {
+        let tree = self.tree.lock();
+        let mut failed = tree
+            .waiting("")
+            .filter(|(number, _, inode)| tree.has_failed(*number) || inode.failed_write().is_some());
+        let (_, path, _) = failed.find(|(number, ..)| self.is_ordered(*number))?;
+        Some(format!("waits until {path} is uploaded, or deleted here"))
+    }
+
+    /// The queued deletions, and those that were given up.
     fn pending_deletions(&self) -> Vec<PendingFile> {
+        let obstacle = self.obstacle();
         let queue = self.queue.lock();
-        queue
-            .deletions()
-            .iter()
-            .map(|(key, it)| PendingFile::deletion(key.clone(), it.problem.clone()))
-            .collect()
+        let queued = queue.deletions().iter();
+        let queued = queued
+            .map(|(key, it)| PendingFile::deletion(key.clone(), it.problem.clone().or(obstacle.clone())));
+        queued.chain(self.dropped.lock().iter().cloned()).collect()
+    }
+
+    /// Reports a deferred deletion that will not be sent, although its call has succeeded.
+    pub(super) fn report_dropped(&self, name: &str, problem: &str) {
+        complain(&format!("kepler: warning: {name}: {problem}"));
+        remember(
+            &mut self.dropped.lock(),
+            PendingFile::deletion(name.to_owned(), Some(problem.to_owned())),
+            MAX_DROPPED,
+        );
     }
 
     /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an

@@ -226,14 +226,7 @@ fn describe(waiting: &[PendingFile]) -> String {
         let size = if file.is_deletion { "deleted".to_owned() } else { size(file.size) };
         [file.name.clone(), size, file.problem.clone().unwrap_or_default()]
     };
-    let table = table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row));
-    let has_failed =
-        waiting.iter().any(|file| file.problem.is_some() && file.local_file.is_none() && !file.is_deletion);
-    if has_failed && waiting.iter().any(|file| file.is_deletion) {
-        format!("{table}\ndeletes wait until the earlier files are uploaded, or are deleted here too")
-    } else {
-        table
-    }
+    table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row))
 }
 
 fn describe_left(left: &[PendingFile], dir: &Path) -> String {

@@ -213,7 +213,7 @@ impl Attempts {
             if base.root != head.root || base.meta().kind != head.meta().kind {
                 return Ok(false);
             }
-            keep_their_changes(&mut write.attributes, base, &head)?;
+            keep_their_mode(&mut write.attributes, base, &head)?;
         }
         write.base = match write.base {
             Base::Condition(_) => Base::Condition(condition_of(Some(&head))),
@@ -306,17 +306,13 @@ fn condition_of(head: Option<&Remote>) -> Condition {
     head.map_or(Condition::Absent, |head| Condition::Is(head.version.clone().unwrap_or_default()))
 }
 
-/// Keeps a mode or a time that another client has given the file, unless this write changes it too.
-fn keep_their_changes(attributes: &mut Attributes, base: &Remote, head: &Remote) -> Result<()> {
-    let ours = FileMeta::of(attributes);
-    let mut theirs = FileMeta::default();
-    if base.meta().mode.is_none_or(|before| Some(before) == ours.mode) {
-        theirs.mode = head.meta().mode;
+/// Keeps a mode that another client has given the file, unless this write changes the mode too.
+fn keep_their_mode(attributes: &mut Attributes, base: &Remote, head: &Remote) -> Result<()> {
+    let ours = FileMeta::of(attributes).mode;
+    if base.meta().mode.is_none_or(|before| Some(before) == ours) {
+        FileMeta { mode: head.meta().mode, ..FileMeta::default() }.write(attributes)?;
     }
-    if base.meta().mtime == ours.mtime {
-        theirs.mtime = head.meta().mtime;
-    }
-    Ok(theirs.write(attributes)?)
+    Ok(())
 }
 
 #[cfg(test)]

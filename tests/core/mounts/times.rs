@@ -1,7 +1,7 @@
 //! The times by which backup programs and media servers decide what to read again.
 
-use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt as _;
+use std::fs::{self, File, Metadata, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
@@ -70,4 +70,22 @@ async fn a_folders_time_moves_with_its_names_and_outlasts_the_mount() -> Result<
     ensure!(modified(&mount, "films/new") == inner && modified(&mount, "music") == music);
     ensure!(modified(&mount, "unpacked") == unpacked && modified(&mount, "unpacked/inner") == unpacked);
     mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deferred_mode_and_another_machines_time_are_both_kept() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("file", "text").await?;
+    let one = Mount::new(&node.url(), &[])?;
+    let two = Mount::new(&node.url(), &[])?;
+    fs::set_permissions(one.path("file"), Permissions::from_mode(0o600))?;
+    File::open(two.path("file"))?.set_modified(SystemTime::UNIX_EPOCH)?;
+    for mount in [&one, &two] {
+        let has_both = |found: Metadata| (found.mode() & 0o777, found.mtime()) == (0o600, 0);
+        eventually("it has both changes", async || fs::metadata(mount.path("file")).is_ok_and(has_both))
+            .await?;
+    }
+    one.end()?;
+    two.end()
 }

@@ -2,12 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, Node};
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::Relay;
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 use serde_json::json;
 
 use super::requests::take;
@@ -68,7 +70,7 @@ async fn at_a_full_quota_nothing_is_deleted_or_replaced_until_the_earlier_writes
         ensure!(synced.is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded), "{name}");
     }
     ensure!(
-        mount.status()?.contains("quota") && mount.status()?.contains("deletes wait"),
+        mount.status()?.contains("quota") && mount.status()?.contains("waits until b is uploaded"),
         "{}",
         mount.status()?
     );
@@ -83,7 +85,7 @@ async fn at_a_full_quota_nothing_is_deleted_or_replaced_until_the_earlier_writes
     node.put("small/edited", "theirs").await?;
     node.client().delete(&quota).send().await?.error_for_status()?;
     mount.start(&url, &["small"])?;
-    mount.end()?;
+    ensure!(!mount.unmount()?, "it did not report the delete that it gave up");
     ensure!(names(node).await? == ["small/b", "small/edited", "small/saved"]);
     ensure!(node.get("small/saved").await? == "new" && node.get("small/edited").await? == "theirs");
     Ok(())
@@ -113,4 +115,27 @@ async fn a_kill_keeps_a_shrunk_file_and_the_order_of_deletes() -> Result<()> {
     ensure!(fs::read(mount.path("c"))? == [b'b'; 199]);
     ensure!(!mount.unmount()? && names(node).await? == ["small/a"]);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_machines_changes_cause_no_stale_handle_and_no_silent_delete() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    let mount = Mount::new(&node.url(), &["--write-back"])?;
+    for name in ["deleted", "saved"] {
+        node.put(name, "old").await?;
+        eventually("it is listed", async || fs::read(mount.path(name)).is_ok()).await?;
+    }
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    ensure!(fs::read_dir(mount.path(""))?.count() == 2);
+    node.client().delete(node.file_url("deleted")).send().await?.error_for_status()?;
+    ensure!(fs::read(mount.path("deleted")).is_err_and(|error| error.kind() == ErrorKind::NotFound));
+
+    fs::read(mount.path("saved"))?;
+    node.put("saved", "theirs").await?;
+    fs::remove_file(mount.path("saved"))?;
+    // On a slow machine, the delete has seen their version.
+    let is_reported = File::open(mount.path(""))?.sync_all().is_err();
+    ensure!(is_reported == (names(node).await? == ["saved"]));
+    mount.end()
 }

@@ -53,8 +53,8 @@ impl Store {
         Ok(head.is_some() || retry.may_have_applied)
     }
 
-    /// Deletes a name only if it is still the file `seen`. A version that another client has written since stays.
-    pub async fn delete_seen(&self, name: &Name, seen: &Entry) -> Result<()> {
+    /// Deletes a name only if it is still the file `seen`. Returns false if another client's version stays.
+    pub async fn delete_seen(&self, name: &Name, seen: &Entry) -> Result<bool> {
         let deleting = self.own_changes.begin(ChangeKind::Delete, name);
         let mut head = Some(Arc::clone(seen));
         let mut races = 0;
@@ -68,10 +68,13 @@ impl Store {
                 Err(_) => races += 1,
             }
             // The move of its folder has given the file another version.
-            head = self.entry(name).await?.filter(|now| is_same(now, seen));
+            head = self.entry(name).await?;
+            if head.as_ref().is_some_and(|now| !is_same(now, seen)) {
+                return Ok(false);
+            }
         }
         self.strays.end(name);
-        Ok(())
+        Ok(true)
     }
 
     /// Deletes the head last: once the name is free, any version under it belongs to another client.

@@ -2,16 +2,17 @@
 //! reports of them must not be mistaken for other clients' changes.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kepler_protocol::api::ChangedName;
 use kepler_protocol::name::Name;
 use parking_lot::Mutex;
 
-use crate::inode::CACHE_TTL;
-
 /// Reached only while the feed cannot be read. Forgetting an old change merely updates a folder's time once more.
 const MAX_CHANGES: usize = 100_000;
+
+/// Even then a change is kept for this long, which is longer than the feed's confirmation of the name cache lasts.
+const KEPT_AT_LEAST: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ChangeKind {
@@ -47,11 +48,16 @@ impl OwnChanges {
     /// Notes a change before it is sent.
     pub fn begin(&self, kind: ChangeKind, name: &Name) -> RunningChange<'_> {
         if self.0.lock().len() >= MAX_CHANGES {
-            self.forget_before(Instant::now() - CACHE_TTL);
+            self.forget_before(Instant::now() - KEPT_AT_LEAST);
         }
         let key = (name.to_string(), kind);
         self.0.lock().entry(key.clone()).or_default().is_running = true;
         RunningChange { all: self, key, has_succeeded: false }
+    }
+
+    /// Notes that a lookup has seen another client's change, which the name cache may lack too.
+    pub fn note_seen(&self, name: &Name) {
+        drop(self.begin(ChangeKind::Write, name));
     }
 
     /// Whether this mount has made a change that the feed reports.
@@ -138,7 +144,7 @@ mod tests {
         let lacking = |name| own.has_ended_at(name);
         assert!(["a", "a/b", "a/b/file", "moved", "moved/c/file"].into_iter().all(lacking));
         assert!(!["a/b/fil", "a/c", "moved2"].into_iter().any(lacking));
-        own.forget_before(Instant::now() + CACHE_TTL);
+        own.forget_before(Instant::now() + KEPT_AT_LEAST);
         assert!(!own.has_ended_within(""));
     }
 }

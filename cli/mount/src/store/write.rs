@@ -17,7 +17,7 @@ use kepler_protocol::api::{
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
-use kepler_requests::{Effect, ErrorExt as _};
+use kepler_requests::{Condition, Effect, ErrorExt as _};
 use kepler_transfer::Remote;
 use kepler_transfer::attempts::{Attempts, Base, Channel, SuccessfulWrite, Write, is_outdated};
 use kepler_transfer::upload::{Change, LARGE, Pages, Request, Source, Turn, Upload, content_type};
@@ -74,7 +74,11 @@ impl Store {
     /// The error satisfies [`is_outdated`] if another client has written the name.
     pub async fn write(&self, draft: Draft<'_>, attempts: &mut Attempts) -> Result<Entry> {
         let writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
-        let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
+        let base = match (&draft.content, &draft.base) {
+            // Only the caller knows which attributes it has changed, and can merge them with another client's.
+            (Content::Unchanged, Some(base)) => Base::Condition(Condition::Is(base.etag.clone())),
+            (_, base) => Base::Content(base.as_ref().map(|base| Box::new(Remote::listed(base)))),
+        };
         let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
         // The caller has its locks by now. Waiting for one with a turn could deadlock.
         let turn = match draft.pages {
@@ -86,8 +90,11 @@ impl Store {
         writing.succeed();
         self.strays.add(&draft.name, strays, false);
         Ok(Arc::new(FileEntry {
-            content_type: media_type(&write, &draft.name),
-            conflicts: base_of(&write).map_or(0, |base| base.conflicts),
+            content_type: draft.media_type(&write),
+            conflicts: base_of(&write)
+                .map(|base| base.conflicts)
+                .or(draft.base.map(|base| base.conflicts))
+                .unwrap_or(0),
             attributes: write.attributes,
             ..entry_of(receipt)
         }))
@@ -164,7 +171,7 @@ impl Writer<'_> {
     async fn upload(&self, write: &Write, source: Source, change: Change) -> Result<Receipt> {
         let name = &self.draft.name;
         let upload = Upload {
-            content_type: media_type(write, name),
+            content_type: self.draft.media_type(write),
             condition: write.condition(),
             attributes: write.attributes.clone(),
             turn: self.turn.clone(),
@@ -226,7 +233,7 @@ impl Writer<'_> {
         let request = ComposeRequest {
             to: name.clone(),
             pieces: vec![piece],
-            content_type: media_type(write, name),
+            content_type: self.draft.media_type(write),
             attributes: write.attributes.clone(),
             durability: Durability::default(),
         };
@@ -244,22 +251,22 @@ impl Channel for Writer<'_> {
     async fn send(&self, write: &Write) -> Result<Receipt> {
         let name = &self.draft.name;
         let sent = match &self.draft.content {
-            Content::Empty if name.is_folder() && self.turn.is_none() => {
+            Content::Empty | Content::Unchanged if name.is_folder() && self.turn.is_none() => {
                 let folder = NewFolder { name: name.clone(), attributes: write.attributes.clone() };
                 let client = self.store.client.get();
                 let call = client.call_with(CreateFolder, &folder).condition(&write.condition());
                 deadline::limit(Duration::ZERO, call.send()).await
             }
-            Content::Empty => {
+            Content::Unchanged if self.draft.size > 0 => {
+                let change = Change::Attributes { size: self.draft.size };
+                deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, change)).await
+            }
+            Content::Empty | Content::Unchanged => {
                 deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, Change::Whole)).await
             }
             Content::Bytes(bytes) => {
                 let upload = self.upload(write, Source::Bytes(bytes.clone()), Change::Whole);
                 deadline::limit(Duration::from_secs(self.draft.size / MIN_UPLOAD_RATE), upload).await
-            }
-            Content::Unchanged => {
-                let change = Change::Attributes { size: self.draft.size };
-                deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, change)).await
             }
             Content::Changed(file, ranges) => self.upload_ranges(write, file, ranges).await,
             Content::StartOf(origin) => self.compose(write, origin).await,
@@ -295,7 +302,13 @@ fn base_of(write: &Write) -> Option<&Remote> {
     }
 }
 
-/// The media type that the file had, or that its name suggests.
-fn media_type(write: &Write, name: &Name) -> Option<String> {
-    base_of(write).and_then(|base| base.content_type.clone()).or_else(|| content_type(name))
+impl Draft<'_> {
+    /// The media type that the file had, or that its name suggests.
+    fn media_type(&self, write: &Write) -> Option<String> {
+        let stored = match base_of(write) {
+            Some(base) => base.content_type.clone(),
+            None => self.base.as_ref().and_then(|base| base.content_type.clone()),
+        };
+        stored.or_else(|| content_type(&self.name))
+    }
 }
