@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use fuser::{Errno, FileAttr, INodeNo};
 use hashlink::LruCache;
 use kepler_local::paths::{LONGEST_PART, join};
+use kepler_requests::Client;
+use kepler_transfer::upload::Pages;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -21,7 +23,6 @@ use super::journal::{Journal, RecordFile};
 use super::locks::{Access, PathGuard, PathLocks};
 use super::queue::Queue;
 use super::reader::Reader;
-use super::sender::RoundPages;
 use super::status::PendingFile;
 use super::store::Store;
 use super::tree::{STATUS, Tree};
@@ -32,6 +33,9 @@ use super::walks::Walks;
 const IO_BLOCK_BYTES: u32 = 128 << 10;
 
 const MAX_STALE_RETRIES: usize = 1024;
+
+/// The pages of the last round of sending, with their client. The next round keeps them, because they have learned their size.
+type RoundPages = Option<(Arc<Client>, Arc<Pages>)>;
 
 /// A mounted folder of the store.
 pub struct Drive {

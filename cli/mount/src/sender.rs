@@ -7,7 +7,6 @@ use std::time::Duration;
 use fuser::Errno;
 use futures::{StreamExt as _, stream};
 use kepler_protocol::api::Durability;
-use kepler_requests::Client;
 use kepler_transfer::upload::Pages;
 
 use super::WriteMode;
@@ -29,9 +28,6 @@ const SINGLE_REQUESTS: usize = 16;
 
 /// Deletes that arrive together share the nodes' commits.
 const CONCURRENT_DELETES: usize = 64;
-
-/// The pages of the last round, with their client. The next round keeps them, because they have learned their size.
-pub type RoundPages = Option<(Arc<Client>, Arc<Pages>)>;
 
 /// Whether a round includes the changes whose last attempt has failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
