@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`tests/benches/rivals mounts`: measures `kepler mount`, beside `weed mount`, s3fs and `rclone mount` of SeaweedFS if they are available.
+"""`tests/benches/rivals mounts`: measures `kepler mount`, beside `weed mount` and s3fs on SeaweedFS if they are available.
 
 The mounts take turns at each row, as they ship, mounted anew with empty caches. One program works on them. All but
 `--write-back` have a file in their store when its close returns, and only KeplerFS has synced it to disk.
@@ -42,7 +42,7 @@ def mounted(command):
     with scratch_folder() as home:
         at = f"{home}/at"
         os.mkdir(at)
-        keys = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWSACCESSKEYID": KEY, "AWSSECRETACCESSKEY": SECRET}
+        keys = {"AWSACCESSKEYID": KEY, "AWSSECRETACCESSKEY": SECRET}
         environment = {**ENVIRONMENT, "HOME": home, "TMPDIR": home, **keys}
         arguments = [*command[:-1], command[-1] + at] if command[-1].endswith("=") else [*command, at]
         with subprocess.Popen(arguments, env=environment, stdout=sys.stderr) as process:
@@ -184,7 +184,6 @@ def other_mounts(clusters: ExitStack) -> dict[str, list[str]]:
     commands = {
         "weed mount": [weed.program, "mount", f"-filer={endpoint.host}:9301", f"-filer.path=/buckets/{BUCKET}", "-dir="],
         "s3fs": ["s3fs", "-f", "-o", f"url={endpoint.url},use_path_request_style,endpoint={REGION}", BUCKET],
-        "rclone mount": ["rclone", "mount", f":s3,provider=SeaweedFS,env_auth,endpoint='{endpoint.url}',region={REGION}:{BUCKET}"],
     }
     available = {}
     for title, command in commands.items():

@@ -196,7 +196,7 @@ async fn publish_rest(drive: Arc<Drive>) {
     drive.deadlines.note_answer();
     if drive.queue.lock().has_ordered(u64::MAX) {
         let changes = count(drive.status().waiting.len() as u64, "change");
-        complain(&format!("kepler: uploading {changes}; after Ctrl-C, the next mount here finishes them"));
+        complain(&format!("kepler: uploading {changes}; after Ctrl-C, the next mount here does that"));
     }
     let until_silence = async {
         for attempt in (0..=u8::MAX).cycle() {
