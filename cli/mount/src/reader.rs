@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use bytes::Bytes;
@@ -31,7 +32,7 @@ use super::retry::Retry;
 use super::store::Entry;
 
 /// The capacity of the memory cache.
-const MEMORY_BYTES: u64 = 64 << 20;
+const MEMORY_BYTES: u64 = 40 << 20;
 
 /// The memory cache keeps so many entries whatever their size: a chunk, the next one, and their manifest.
 const MIN_ENTRIES: usize = 3;
@@ -50,6 +51,12 @@ const SEQUENTIAL_BYTES: u64 = 256 << 10;
 
 /// Read-ahead is eight times the contiguous bytes read so far, up to this limit.
 const MAX_READ_AHEAD: u64 = 16 << 20;
+
+/// A file counts as being read sequentially for this long after its last read-ahead.
+const STREAM_IDLE: Duration = Duration::from_secs(10);
+
+/// What a sequential reader needs of the memory cache besides its read-ahead: parts of two chunks of the default size.
+const STREAM_BYTES: u64 = 8 << 20;
 
 /// The limit on concurrent fetches, and on concurrent cache writes. Beyond the latter, chunks are not cached.
 const CONCURRENCY: usize = 16;
@@ -102,15 +109,29 @@ struct Memory {
     bytes: u64,
     /// The latest chunks that sequential readers of large files have finished.
     passed: VecDeque<ChunkId>,
+    /// When each file was last read ahead, by its root.
+    streams: LruCache<ChunkId, Instant>,
 }
 
 impl Memory {
     fn new() -> Self {
-        Self { held: LruCache::new_unbounded(), bytes: 0, passed: VecDeque::new() }
+        Self {
+            held: LruCache::new_unbounded(),
+            bytes: 0,
+            passed: VecDeque::new(),
+            streams: LruCache::new(MAX_FILES),
+        }
     }
 
     fn remove(&mut self, id: &ChunkId) {
         self.bytes -= self.held.remove(id).map_or(0, |(_, size)| size);
+    }
+
+    /// How far a file may be read ahead. Files that are read at once share the cache, or they would evict each other's chunks.
+    fn read_ahead_limit(&mut self, root: ChunkId, now: Instant) -> u64 {
+        self.streams.insert(root, now);
+        let active = self.streams.iter().filter(|(_, at)| now.duration_since(**at) < STREAM_IDLE).count();
+        (MEMORY_BYTES / active as u64).saturating_sub(STREAM_BYTES)
     }
 
     /// Frees chunks that a sequential reader has finished. The next chunks then reuse their pages, and evict no other file.
@@ -176,6 +197,7 @@ impl Reader {
         pattern: ReadPattern,
     ) -> Result<Vec<Bytes>> {
         if let ReadPattern::Ahead(bytes) = pattern {
+            let bytes = bytes.min(self.memory.lock().read_ahead_limit(file.cid, Instant::now()));
             self.read_ahead(file, range.end..file.size.min(range.end.saturating_add(bytes)));
         }
         let mut pieces = Vec::new();
@@ -195,6 +217,9 @@ impl Reader {
             }
             let whole = self.get(file, id, place.clone()).await?.into_bytes();
             ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
+            if pattern != ReadPattern::Random && wanted.end == file.size {
+                self.memory.lock().streams.remove(&file.cid);
+            }
             if pattern != ReadPattern::Random && wanted.end == place.end && file.size > MEMORY_BYTES {
                 self.memory.lock().note_passed(id);
             }
@@ -382,6 +407,15 @@ mod tests {
             assert_eq!(reader.last_read.lock().len(), MAX_FILES);
         }
         Ok(())
+    }
+
+    #[test]
+    fn files_that_are_read_at_once_share_the_read_ahead() {
+        let mut memory = Memory::new();
+        let now = Instant::now();
+        let mut limit = |file: u8, now| memory.read_ahead_limit(ChunkId::of(Codec::Raw, &[file]), now) >> 20;
+        assert_eq!([0, 0, 1, 2, 3, 4].map(|file| limit(file, now)), [32, 32, 12, 5, 2, 0]);
+        assert_eq!(limit(0, now + STREAM_IDLE), 32);
     }
 
     #[test]
