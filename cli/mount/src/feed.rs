@@ -127,9 +127,7 @@ impl Feed {
 
     /// Reads the changes that are waiting, if a node answers soon, and saves the times.
     pub async fn catch_up(&self, target: FeedTarget<'_>, client: &Client) {
-        let read_all =
-            async { while self.read_page(target, client, false).await.is_ok_and(|has_more| has_more) {} };
-        let _ = timeout(CATCH_UP_WITHIN, read_all).await;
+        self.read_waiting(target, client, CATCH_UP_WITHIN).await;
         self.save(target);
     }
 
@@ -166,11 +164,7 @@ impl Feed {
         }
         let _turn = self.confirming.lock().await;
         if confirmed().is_none() && self.may_confirm() {
-            let client = target.store.client.get();
-            let read_all = async {
-                while self.read_page(target, &client, false).await.is_ok_and(|has_more| has_more) {}
-            };
-            let _ = timeout(CACHE_TTL, read_all).await;
+            self.read_waiting(target, &target.store.client.get(), CACHE_TTL).await;
             let has_failed = confirmed().is_none();
             self.progress.lock().failed_at = has_failed.then(Instant::now);
         }
@@ -180,6 +174,13 @@ impl Feed {
     /// False for a while after [`Self::confirm`] has failed.
     pub fn may_confirm(&self) -> bool {
         self.progress.lock().failed_at.is_none_or(|at| at.elapsed() >= CONFIRM_AGAIN_AFTER)
+    }
+
+    /// Reads pages until none is waiting, one fails, or the time is up.
+    async fn read_waiting(&self, target: FeedTarget<'_>, client: &Client, within: Duration) {
+        let read_all =
+            async { while self.read_page(target, client, false).await.is_ok_and(|has_more| has_more) {} };
+        let _ = timeout(within, read_all).await;
     }
 
     /// Returns whether more changes may be waiting.

@@ -85,9 +85,7 @@ impl Drive {
             return Ok(());
         }
         let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
-        let tree = self.tree.lock();
-        let has_failed =
-            tree.failures() > 0 || tree.waiting("").any(|(.., inode)| inode.failed_write().is_some());
+        let has_failed = self.tree.lock().stuck().next().is_some();
         if has_dropped || has_failed { Err(Errno::EIO) } else { Ok(()) }
     }
 

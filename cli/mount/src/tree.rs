@@ -331,6 +331,14 @@ impl Tree {
         paths.filter_map(|(path, number)| Some((*number, path.as_str(), self.inodes.get(number)?)))
     }
 
+    /// The waiting inodes whose upload has failed, or a write to which has, with their paths.
+    pub fn stuck(&self) -> impl Iterator<Item = (u64, &str)> {
+        let stuck = self
+            .waiting("")
+            .filter(|(number, _, inode)| self.has_failed(*number) || inode.failed_write().is_some());
+        stuck.map(|(number, path, _)| (number, path))
+    }
+
     /// Records that a dirty inode is a copy of the file at `origin`.
     pub fn note_copy(&mut self, number: u64, origin: String) {
         self.copies.insert(number, origin);

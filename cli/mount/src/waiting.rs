@@ -95,10 +95,7 @@ impl Drive {
     /// Why renames and deletes are not sent, if a write that they wait for has failed.
     fn obstacle(&self) -> Option<String> {
         let tree = self.tree.lock();
-        let mut failed = tree
-            .waiting("")
-            .filter(|(number, _, inode)| tree.has_failed(*number) || inode.failed_write().is_some());
-        let (_, path, _) = failed.find(|(number, ..)| self.is_ordered(*number))?;
+        let (_, path) = tree.stuck().find(|(number, _)| self.is_ordered(*number))?;
         Some(format!("waits until {path} is uploaded, or deleted here"))
     }
 

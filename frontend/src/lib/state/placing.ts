@@ -90,11 +90,11 @@ async function withVersions(steps: Step[]): Promise<AskedStep[]> {
 		const head = await api.head(name);
 		return head ? api.versionOf(head) : undefined;
 	};
-	const asked: AskedStep[] = [];
-	for (const { from, to } of steps) {
-		const [fromVersion, toVersion] = isFolder(from) ? [] : await Promise.all([versionOf(from), versionOf(to)]);
-		asked.push({ from, to, fromVersion, toVersion });
-	}
+	const asked: AskedStep[] = steps.map(({ from, to }) => ({ from, to }));
+	await inTurns(asked.filter(({ from }) => !isFolder(from)), async (step) => {
+		step.fromVersion = await versionOf(step.from);
+		step.toVersion = await versionOf(step.to);
+	});
 	return asked;
 }
 
