@@ -47,7 +47,7 @@ pub struct Drive {
     /// The state folder, which holds the spools and their records.
     pub(super) journal: Arc<Journal>,
     pub(super) queue: Mutex<Queue<RecordFile>>,
-    /// Deferred deletions that were given up, until an `fsync` of a folder has reported them.
+    /// Deferred changes that were given up, until the next `fsync` of a folder.
     pub(super) dropped: Mutex<VecDeque<PendingFile>>,
     /// Notified when the queue gets a change.
     pub(super) queued: Notify,

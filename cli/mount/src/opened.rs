@@ -60,7 +60,7 @@ impl Drive {
         if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.journal, size)) }
     }
 
-    fn has_deferred_attributes(&self, number: u64) -> bool {
+    pub(super) fn has_deferred_attributes(&self, number: u64) -> bool {
         self.queue.lock().write(number).is_some_and(|write| !write.is_ordered())
     }
 

@@ -14,7 +14,6 @@ use kepler_local::paths::conflict_path;
 use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_protocol::name::Name;
 use kepler_requests::ErrorExt as _;
-use kepler_terminal::output::complain;
 use kepler_transfer::attempts::random_id;
 use kepler_transfer::upload::{OversizedBodyError, Pages};
 
@@ -137,11 +136,15 @@ impl Drive {
             Err(error)
                 if is_forbidden(&error) && !self.has_content(number, spool) && !self.is_ordered(number) =>
             {
+                // Any other change fails in its own call.
+                if self.has_deferred_attributes(number) {
+                    self.report_dropped(
+                        &self.path(number)?,
+                        false,
+                        &format!("time or mode not stored: {error:#}"),
+                    );
+                }
                 if let Ok(inode) = self.tree.lock().get(number) {
-                    let path = inode.path.as_deref().unwrap_or_default();
-                    complain(&format!(
-                        "kepler: warning: {path}: its new time or mode was not stored: {error:#}"
-                    ));
                     inode.stat = inode.found().as_ref().map_or(inode.stat, Stat::of);
                 }
                 self.clear_spool(number, &mut slot)?;
@@ -199,9 +202,10 @@ impl Drive {
                     head = Some(self.store.write(draft, &mut spool.attempts).await?);
                 }
             }
-            None => complain(&format!(
-                "kepler: warning: {path}: its new time or mode was not stored, because another machine has moved or deleted it"
-            )),
+            None => {
+                let problem = "time or mode not stored, because another machine has moved or deleted it";
+                self.report_dropped(&path, false, problem)
+            }
         }
         let mut tree = self.tree.lock();
         if tree.number(&path) == Some(number) {

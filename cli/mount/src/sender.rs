@@ -81,10 +81,10 @@ impl Drive {
     pub async fn sync_folder(&self, number: u64) -> Result<(), Errno> {
         self.drain().await?;
         self.flush(number).await?;
+        let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
         if self.mode != WriteMode::WriteBack {
             return Ok(());
         }
-        let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
         let has_failed = self.tree.lock().stuck().next().is_some();
         if has_dropped || has_failed { Err(Errno::EIO) } else { Ok(()) }
     }
@@ -172,10 +172,10 @@ impl Drive {
         };
         match deleted {
             Ok(true) => {}
-            Ok(false) => self.report_dropped(key, "not deleted, because another machine has saved it"),
+            Ok(false) => self.report_dropped(key, true, "not deleted, because another machine has saved it"),
             // The name shows again. It could not be taken out of the queue otherwise.
             Err(error) if is_forbidden(&error) => {
-                self.report_dropped(key, &format!("not deleted: {error:#}"))
+                self.report_dropped(key, true, &format!("not deleted: {error:#}"))
             }
             Err(error) => {
                 if let Some(deletion) = self.queue.lock().deletion_mut(key) {

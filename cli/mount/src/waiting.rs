@@ -23,7 +23,7 @@ use super::unfinished::{Cause, UnfinishedFiles};
 
 const CONCURRENT_RETRIES: usize = 8;
 
-/// The status lists so many deletions that were given up. The log has all.
+/// The status lists so many changes that were given up. The log has all.
 const MAX_DROPPED: usize = 256;
 
 impl PendingFile {
@@ -99,7 +99,7 @@ impl Drive {
         Some(format!("waits until {path} is uploaded, or deleted here"))
     }
 
-    /// The queued deletions, and those that were given up.
+    /// The queued deletions, and the changes that were given up.
     fn pending_deletions(&self) -> Vec<PendingFile> {
         let obstacle = self.obstacle();
         let queue = self.queue.lock();
@@ -109,14 +109,12 @@ impl Drive {
         queued.chain(self.dropped.lock().iter().cloned()).collect()
     }
 
-    /// Reports a deferred deletion that will not be sent, although its call has succeeded.
-    pub(super) fn report_dropped(&self, name: &str, problem: &str) {
+    /// Reports a deferred change that will not be sent, although its call has succeeded.
+    pub(super) fn report_dropped(&self, name: &str, is_deletion: bool, problem: &str) {
         complain(&format!("kepler: warning: {name}: {problem}"));
-        remember(
-            &mut self.dropped.lock(),
-            PendingFile::deletion(name.to_owned(), Some(problem.to_owned())),
-            MAX_DROPPED,
-        );
+        let problem = Some(problem.to_owned());
+        let dropped = PendingFile { name: name.to_owned(), problem, is_deletion, ..PendingFile::default() };
+        remember(&mut self.dropped.lock(), dropped, MAX_DROPPED);
     }
 
     /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an

@@ -89,3 +89,29 @@ async fn a_deferred_mode_and_another_machines_time_are_both_kept() -> Result<()>
     one.end()?;
     two.end()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_lists_a_mode_whose_file_another_machine_has_removed() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("file", "text").await?;
+    let mut mount = Mount::new(&node.url(), &[])?;
+    let file = File::open(mount.path("file"))?;
+    // The mount gets no answer, so the mode is left for the next one.
+    node.signal("STOP")?;
+    file.set_permissions(Permissions::from_mode(0o600))?;
+    mount.kill();
+    drop(file);
+    node.signal("CONT")?;
+    let is_deleted = async || {
+        let _ = node.client().delete(node.file_url("file")).send().await;
+        node.list().await.is_ok_and(|files| files.is_empty())
+    };
+    eventually("it is deleted", is_deleted).await?;
+
+    mount.start(&node.url(), &[])?;
+    eventually("it is listed", async || mount.status().is_ok_and(|said| said.contains("mode not stored")))
+        .await?;
+    File::open(mount.path(""))?.sync_all()?;
+    mount.end()
+}
