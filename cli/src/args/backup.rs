@@ -110,7 +110,7 @@ pub struct AddBackup {
     /// Keep the newest snapshot of this many years.
     #[arg(long, value_name = "N", conflicts_with = "append_only", default_value_t = BackupRetention::default().yearly)]
     pub keep_yearly: u16,
-    /// Limit its traffic to this many MB/s, 0.1 to 1000000 [default: share the limit of repair].
+    /// Limit its traffic to this many MB/s, 0.1 to 1000000 [default: no limit for a disk, the limit of repair for a bucket].
     #[arg(long, value_name = "MBPS", value_parser = bytes_per_second)]
     pub bandwidth: Option<u64>,
     /// Download this percentage of the repository each month to check it, 0 to 100 [default: 30].
@@ -166,7 +166,7 @@ pub struct BackupSettings {
     /// Limit its traffic to this many MB/s, 0.1 to 1000000.
     #[arg(long, value_name = "MBPS", value_parser = bytes_per_second)]
     bandwidth: Option<u64>,
-    /// Share the bandwidth limit of repair again.
+    /// Remove its own limit. A bucket then shares the limit of repair.
     #[arg(long, conflicts_with = "bandwidth")]
     shared_bandwidth: bool,
     /// Download this percentage of the repository each month to check it, 0 to 100.

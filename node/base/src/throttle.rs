@@ -1,10 +1,10 @@
-//! The one bound on background traffic: every byte of it, in either direction, takes a token first.
+//! The one bound on background traffic in the network: every byte of it, in either direction, takes a token first.
 //!
 //! When how much may pass is decided by [`kepler_chunks::throttle`]. Here: tokens are given in the order they
 //! were asked for; a change of the cap counts at once, for whoever waits already too. Client traffic never comes here.
 //!
 //! Small chunks cost processors and disks, and hardly any bytes: what no cap holds up gives way to clients
-//! ([`Throttle::beside_clients`]).
+//! ([`Throttle::beside_clients`]). So does a backup to a disk, which has no cap ([`ClientYield`]).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -159,6 +159,27 @@ impl Throttle {
     }
 }
 
+/// Paces long work that has no bandwidth limit. It runs at full speed, and rests between its steps while many clients are served.
+pub struct ClientYield {
+    throttle: Throttle,
+    /// When the last rest ended. Concurrent steps wait here during a rest.
+    resumed_at: tokio::sync::Mutex<Instant>,
+}
+
+impl ClientYield {
+    /// Yields to the clients that `throttle` is told of.
+    pub fn new(throttle: Throttle) -> Self {
+        Self { throttle, resumed_at: tokio::sync::Mutex::new(Instant::now()) }
+    }
+
+    /// Rests for the work that was done since the last call.
+    pub async fn after_step(&self) {
+        let mut resumed_at = self.resumed_at.lock().await;
+        self.throttle.rest(resumed_at.elapsed()).await;
+        *resumed_at = Instant::now();
+    }
+}
+
 impl std::fmt::Debug for Throttle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Throttle({} bytes/s)", *self.inner.cap.borrow())
@@ -219,6 +240,28 @@ mod tests {
         four().await;
         assert_eq!(most.take(), 1);
         assert!(started.elapsed() >= piece * 4 * (1 + REST), "{:?}", started.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn work_without_a_limit_rests_only_while_clients_are_served() {
+        let throttle = Throttle::new(MIN_CAP);
+        let client_yield = ClientYield::new(throttle.clone());
+        let step = Duration::from_millis(10);
+        let rest_after_step = async || {
+            tokio::time::sleep(step).await;
+            let ended = Instant::now();
+            client_yield.after_step().await;
+            ended.elapsed()
+        };
+        assert_eq!(rest_after_step().await, Duration::ZERO);
+        let mut rest = Duration::ZERO;
+        for _ in 0..100 {
+            throttle.serves_client();
+            rest = rest_after_step().await;
+        }
+        assert!((step * 2..=step * (REST + 1)).contains(&rest), "a rest is no work: {rest:?}");
+        tokio::time::sleep(SECOND).await;
+        assert_eq!(rest_after_step().await, Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

@@ -15,7 +15,7 @@ use kepler_api::S3Credentials;
 use kepler_backup::io::{BlobMap, Error, Folder, Io, ListedFile, Result};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
-use kepler_base::throttle::Throttle;
+use kepler_base::throttle::{ClientYield, Throttle};
 use kepler_types::time::UnixMillis;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -24,6 +24,15 @@ use crate::blob_map::FileBlobMap;
 use crate::disk::Disk;
 use crate::s3::{Address, S3};
 use crate::storage::{ColdStorageError, Meter, Progress, Storage};
+
+/// What slows a connection down.
+pub enum Pacing {
+    Unlimited,
+    /// This bandwidth limit.
+    Limited(Throttle),
+    /// Only the clients that this throttle is told of.
+    YieldingToClients(Throttle),
+}
 
 pub struct Options {
     /// `BACKUP_DIRS`.
@@ -34,8 +43,7 @@ pub struct Options {
     pub credentials: Option<S3Credentials>,
     /// Whether a missing folder or bucket is created.
     pub may_create: bool,
-    /// The bandwidth limit.
-    pub throttle: Option<Throttle>,
+    pub pacing: Pacing,
     /// Receives the progress.
     pub progress: Arc<Progress>,
     /// Makes every operation fail but a delete, so that the procedure ends and releases its lock.
@@ -48,6 +56,7 @@ pub struct Connection {
     scratch_dir: PathBuf,
     progress: Arc<Progress>,
     cancel: CancellationToken,
+    client_yield: Option<Arc<ClientYield>>,
 }
 
 impl Connection {
@@ -56,8 +65,12 @@ impl Connection {
     /// # Errors
     /// A disk is missing or outside `BACKUP_DIRS`, or a bucket has no credentials.
     pub async fn open(target: &Target, options: Options) -> Result<Self> {
-        let Options { backup_dirs, scratch_dir, credentials, may_create, throttle, progress, cancel } =
-            options;
+        let Options { backup_dirs, scratch_dir, credentials, may_create, pacing, progress, cancel } = options;
+        let (throttle, client_yield) = match pacing {
+            Pacing::Unlimited => (None, None),
+            Pacing::Limited(throttle) => (Some(throttle), None),
+            Pacing::YieldingToClients(throttle) => (None, Some(Arc::new(ClientYield::new(throttle)))),
+        };
         let meter = Meter { throttle, progress: progress.clone() };
         let storage: Arc<dyn Storage> = match target {
             Target::Disk { path, .. } => {
@@ -70,7 +83,19 @@ impl Connection {
                 Arc::new(S3::new(address, prefix, credentials, may_create, meter).map_err(failed)?)
             }
         };
-        Ok(Self { storage, scratch_dir, progress, cancel })
+        Ok(Self { storage, scratch_dir, progress, cancel, client_yield })
+    }
+
+    /// Follows a transfer. The procedure itself must await it: in the transfer's task, it would not stop the procedure's
+    /// compression and encryption.
+    fn rest(&self) -> impl Future<Output = ()> + use<> {
+        let client_yield = self.client_yield.clone();
+        let cancel = self.cancel.clone();
+        async move {
+            if let Some(client_yield) = client_yield {
+                cancel.run_until_cancelled(client_yield.after_step()).await;
+            }
+        }
     }
 }
 
@@ -85,7 +110,9 @@ impl Io for Connection {
         let owned_path = path.to_owned();
         // In a task, so that the download goes on while the procedure's thread decrypts another.
         let task = AbortOnDropHandle::new(tokio::spawn(async move { storage.get(&owned_path, range).await }));
-        match unless(&self.cancel, task.err_into()).await? {
+        let read = unless(&self.cancel, task.err_into()).await?;
+        self.rest().await;
+        match read {
             Err(error) if error.is::<ColdStorageError>() => {
                 Err(Error::Archived(format!("{path} is {error}")))
             }
@@ -100,7 +127,12 @@ impl Io for Connection {
             AbortOnDropHandle::new(tokio::spawn(
                 async move { unless(&cancel, storage.put(&path, bytes)).await },
             ));
-        Box::pin(async { task.await.map_err(|error| failed(error.into()))? })
+        let rest = self.rest();
+        Box::pin(async {
+            task.await.map_err(|error| failed(error.into()))??;
+            rest.await;
+            Ok(())
+        })
     }
 
     async fn delete(&self, path: &str) -> Result<()> {

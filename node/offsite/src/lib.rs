@@ -29,7 +29,7 @@ mod storage;
 mod trust;
 pub mod webhook;
 
-pub use self::connection::{Connection, Options};
+pub use self::connection::{Connection, Options, Pacing};
 pub use self::disk::try_folder;
 pub use self::s3::probe::{BucketContents, try_bucket};
 pub use self::storage::Progress;

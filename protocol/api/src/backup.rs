@@ -55,7 +55,7 @@ pub struct BackupOptions {
     /// Which snapshots a prune keeps.
     #[n(1)]
     pub keep: BackupRetention,
-    /// A bandwidth limit of its own. Without one, it shares that of repair.
+    /// A bandwidth limit of its own. Without one, a disk has no limit, and a bucket shares that of repair.
     #[n(2)]
     pub bytes_per_second: Option<u64>,
     /// Continue the repository of another cluster without having restored it.
@@ -95,7 +95,7 @@ pub struct BackupChange {
     pub keep_monthly: Option<u16>,
     /// For how many years the newest snapshot is kept.
     pub keep_yearly: Option<u16>,
-    /// A bandwidth limit of its own. With 0, it shares that of repair.
+    /// A bandwidth limit of its own. 0 removes it.
     pub bytes_per_second: Option<u64>,
     /// The percentage of the repository that runs read back in 30 days, from 0 to 100.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -48,6 +48,8 @@ kepler rm large
 add --exclude /cache --append-only
 refuses 'takes no retention' kepler backup set usb --keep-daily 1
 kepler backup run usb --wait
+curl --fail --silent --oauth2-bearer "$api_token" "$KEPLER_URL/v1/status" | jq --exit-status '.bandwidth.used_bytes_per_second == 0' ||
+  fail 'a backup to a disk has used the bandwidth limit of repair'
 [ "$(restic --no-cache ls latest | grep ^/files/cache)" = /files/cachet ]
 rm usb/repo/index/*
 kepler backup run usb --wait --json | jq --exit-status '.last.read_bytes == 0'

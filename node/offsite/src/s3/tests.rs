@@ -175,7 +175,7 @@ async fn reads_run_at_once_and_an_archived_file_has_an_error_of_its_own() {
         backup_dirs: Vec::new(),
         credentials: Some(credentials()),
         may_create: false,
-        throttle: None,
+        pacing: crate::Pacing::Unlimited,
         progress: Arc::default(),
         cancel: CancellationToken::new(),
     };

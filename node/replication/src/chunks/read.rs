@@ -83,7 +83,6 @@ impl Chunks {
         size: Option<u64>,
         reader: Option<Dot>,
     ) -> Result<Chunk, Unavailable> {
-        self.handles.swarm.throttle().serves_client();
         let avoids_own_disk = match self.unless_disk_is_late(self.handles.store.chunks().read(id)).await {
             Some(Ok(chunk)) => return Ok(chunk),
             tried => tried.is_none(),

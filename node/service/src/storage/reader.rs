@@ -269,6 +269,7 @@ impl Reader {
     /// Fetches a chunk, with its share of the read budget.
     async fn hold_chunk(&self, id: ChunkId, size: u64) -> Result<(Chunk, Share), ReadError> {
         let share = self.turn(size).await?;
+        self.swarm.throttle().serves_client();
         let chunk = self.chunks.fetch(id, None).await.map_err(|unavailable| match unavailable {
             // Only if every member that could have it has answered that it does not.
             Unavailable { id, nowhere: true } => ReadError::NotFound(MissingResource::Chunk(id)),

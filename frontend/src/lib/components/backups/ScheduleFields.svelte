@@ -28,7 +28,7 @@
 	</fieldset>
 {/if}
 <label class="field"><span>Folders to leave out, one on each line</span><textarea class="input" rows="2" spellcheck="false" autocapitalize="off" bind:value={form.excludes}></textarea></label>
-<label class="field"><span>Speed limit in MB/s</span><input class="input" type="number" min="0.065" step="any" placeholder="Shared with repair" bind:value={form.megabytesPerSecond} /></label>
+<label class="field"><span>Speed limit in MB/s</span><input class="input" type="number" min="0.065" step="any" placeholder="Automatic" bind:value={form.megabytesPerSecond} /></label>
 <label class="field"><span>Percent to read back each month, to find damage</span><input class="input" type="number" required min="0" max="100" bind:value={form.samplePercent} /></label>
 
 <style>

@@ -8,7 +8,7 @@ use kepler_backup::io;
 use kepler_backup::repository::Repository;
 use kepler_backup::restore;
 use kepler_backup::target::Target;
-use kepler_offsite::{Connection, Options};
+use kepler_offsite::{Connection, Options, Pacing};
 use tokio_util::sync::CancellationToken;
 
 use crate::backups::registry::parse_target;
@@ -84,7 +84,7 @@ impl NamedRepository {
             backup_dirs: backups.backup_dirs.clone(),
             credentials: self.secrets.s3.clone(),
             may_create: false,
-            throttle: None,
+            pacing: Pacing::Unlimited,
             progress: Arc::default(),
             cancel: self.cancel.clone(),
         };
