@@ -22,7 +22,9 @@ use serde_json::json;
 
 use crate::args::{AddBackup, Backup};
 
-const POLL_EVERY: Duration = Duration::from_millis(400);
+/// Between these bounds, the pause between two polls is a twentieth of the time waited so far.
+const SHORTEST_POLL: Duration = Duration::from_millis(20);
+const LONGEST_POLL: Duration = Duration::from_millis(400);
 
 /// A task that runs renews its lease far more often than this.
 const STALL: Duration = Duration::from_secs(180);
@@ -202,7 +204,8 @@ async fn wait(
     task: BackupTask,
 ) -> Result<BackupInfo> {
     let bar = output.counter("").with_finish(indicatif::ProgressFinish::AndClear);
-    let mut changed = Instant::now();
+    let begun = Instant::now();
+    let mut changed = begun;
     loop {
         let is_open =
             backup.queued.contains(&task) || backup.running.is_some_and(|running| running.task == task);
@@ -223,7 +226,7 @@ async fn wait(
             bar.set_position(running.done);
             bar.set_message(format!("{}, {} transferred", status::activity(&running), size(running.bytes)));
         }
-        tokio::time::sleep(POLL_EVERY).await;
+        tokio::time::sleep((begun.elapsed() / 20).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
         let now = status::find(client, Some(&backup.name)).await?.remove(0);
         if now.revision > backup.revision {
             changed = Instant::now();
