@@ -359,7 +359,7 @@ impl Request {
 
     /// Whether answering it usually writes nothing.
     pub const fn only_reads(&self) -> bool {
-        matches!(self, Self::Read(_))
+        matches!(self, Self::Read(_) | Self::Sync(_))
     }
 
     /// Validates a decoded request.

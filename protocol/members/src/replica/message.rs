@@ -110,10 +110,13 @@ impl Input {
     /// Whether this input usually writes nothing, so that its outputs need not wait for other inputs' writes. That
     /// covers reads and acknowledgements. A read can still store versions, or let a waiting delete proceed.
     pub fn only_reads(&self) -> bool {
-        use catalog::message::Response::{Pushed, Read, Voted};
-        let is_light = |answer: &catalog::message::Response| matches!(answer, Read(_) | Pushed(_) | Voted);
+        use catalog::message::Response::{Pushed, Read, Synced, Voted};
+        let is_light = |answer: &catalog::message::Response| match answer {
+            Synced(synced) => synced.seen.iter().next().is_none(),
+            _ => matches!(answer, Read(_) | Pushed(_) | Voted),
+        };
         match self {
-            Self::Command(_, command) => matches!(command, Command::Read { .. }),
+            Self::Command(_, command) => matches!(command, Command::Read { .. } | Command::Sync),
             Self::Request { .. } => self.asks_only(catalog::message::Request::only_reads),
             Self::Response { result: Ok(Response::Catalog(answer, _)), .. } => is_light(answer),
             Self::Response { result: Ok(Response::Batch(answers, _)), .. } => answers.iter().all(is_light),
