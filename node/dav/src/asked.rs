@@ -68,6 +68,13 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         check_name(tree, &from, head.method == "MKCOL")?;
     }
     conditions::check(&mut head.headers)?;
+    tree.path.clone_from(&from);
+    tree.uploads = matches!(head.method, Method::PUT | Method::PATCH);
+    if tree.uploads {
+        tree.prefetch_for_upload().await;
+    } else if head.method == "MKCOL" {
+        tree.prefetch_for_new_folder().await;
+    }
     if conditions::has_date(&head.headers)
         && let Some(StoreItem::File(version)) = look(tree, &from, head.uri.path()).await?
         && tree.caller.may(Right::Read, &version.name)
@@ -75,11 +82,9 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         conditions::evaluate(&mut head.headers, &version)?;
     }
     let said = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
-    tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
     tree.keeps = said("overwrite") == Some("F");
     said("if").unwrap_or_default().clone_into(&mut tree.submitted.tokens);
-    tree.uploads = matches!(head.method, Method::PUT | Method::PATCH);
     let many = |range: &str| range.contains(',') || range.split(['=', '-']).any(|number| number.len() > 18);
     let is_much = said("range").is_some_and(many);
     let moves = head.method.as_str() == "MOVE";

@@ -78,7 +78,7 @@ impl LockedPaths {
     /// The lock that forbids writing a path, or with `removes` deleting or replacing it.
     async fn blocking(&self, path: &DavPath, removes: bool) -> FsResult<Option<Lock>> {
         let text = text(path)?;
-        let locks = self.tree.services.locks(&text).await.map_err(|error| self.tree.trouble.unread(error))?;
+        let locks = self.tree.locks(&text).await?;
         let blocking =
             |scope| lock::check(&locks, &text, scope, |lock| self.tree.submitted.has(lock)).err().cloned();
         // Usually no lock is near, and it does not matter what is at the path.
@@ -207,8 +207,7 @@ impl DavLockSystem for LockedPaths {
             // For a condition of an `If` header, the library asks whether a token names a lock on the path.
             if evaluates_condition {
                 let text = text(&path).map_err(|_| refused())?;
-                let locks =
-                    self.tree.services.locks(&text).await.map_err(|error| self.tree.trouble.unread(error));
+                let locks = self.tree.locks(&text).await;
                 let stands = |lock: &Lock| tokens.contains(&lock.token) && lock.holds_for(&text);
                 return if locks.is_ok_and(|locks| locks.iter().any(stands)) {
                     Ok(())

@@ -1,5 +1,6 @@
 //! Files and folders as the library asks for them.
 
+mod prefetch;
 pub(crate) mod space;
 
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use kepler_api::{Durability, FolderLine};
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::lock;
-use kepler_records::lock::Scope;
+use kepler_records::lock::{Lock, Scope};
 use kepler_service::{
     ContentPiece, Description, Freshness, GuardedServices, ListQuery, LiveName, Page, ReadError, Source,
     SubmittedLocks, WriteRequest,
@@ -26,6 +27,7 @@ use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use warp::http::StatusCode;
 
+use self::prefetch::PrefetchedLookups;
 use crate::Trouble;
 use crate::entry::{Entry, Metadata, PROPERTIES, Property, properties, set, set_meta, set_mtime, unchanged};
 
@@ -94,6 +96,7 @@ pub(crate) struct Tree {
     pub freshness: Freshness,
     /// Set once something was read without a majority.
     pub has_read_locally: Arc<AtomicBool>,
+    prefetched: Arc<PrefetchedLookups>,
 }
 
 /// The path without a slash at either end.
@@ -128,6 +131,7 @@ impl Tree {
             mtime: None,
             freshness: Freshness::Majority,
             has_read_locally: Arc::default(),
+            prefetched: Arc::default(),
         }
     }
 
@@ -168,12 +172,30 @@ impl Tree {
         if let Some(marker) = self.head(&folder).await? {
             return Ok(Some(StoreItem::Folder(Some(marker))));
         }
+        Ok(self.has_entries(&folder).await?.then_some(StoreItem::Folder(None)))
+    }
+
+    async fn has_entries(&self, folder: &Name) -> FsResult<bool> {
+        if let Some(has_entries) = self.prefetched.has_entries(folder) {
+            return has_entries;
+        }
         let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
         let (page, _) = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
-        Ok((!page.files.is_empty()).then_some(StoreItem::Folder(None)))
+        Ok(!page.files.is_empty())
+    }
+
+    /// The locks on a path, above it and below it, for the checks at the start of a request.
+    pub async fn locks(&self, path: &str) -> FsResult<Vec<Lock>> {
+        if let Some(locks) = self.prefetched.locks(path) {
+            return locks;
+        }
+        self.services.locks(path).await.map_err(|error| self.trouble.unread(error))
     }
 
     async fn head(&self, name: &Name) -> FsResult<Option<Version>> {
+        if let Some(head) = self.prefetched.head(name) {
+            return head;
+        }
         match self.services.look_up(name, self.freshness).await {
             Ok((head, consistency)) => {
                 self.note_read(consistency);
