@@ -216,8 +216,10 @@ def use(nodes: list[Node]) -> None:
 
 def hour(nodes: list[Node]) -> None:
     stop(nodes)
-    start(nodes, INVENTORY_INTERVAL_SECS=str(HOUR_SECS // 6 or 1))
-    with measured(nodes, "an hour's 60 saves and 6 inventories"):
+    interval = HOUR_SECS // 6 or 1
+    start(nodes, INVENTORY_INTERVAL_SECS=str(interval))
+    with measured(nodes, "an hour's 60 saves and 6 inventories") as remarks:
+        remarks.append(f"INVENTORY_INTERVAL_SECS={interval}")
         for _ in range(60):
             time.sleep(max(HOUR_SECS / 60 - seconds_of(nodes[0].save), 0))
     stop(nodes)

@@ -437,6 +437,7 @@ def main():
     print(f"- uplinks of {MEGABITS} Mbit/s behind a queue of 100 ms, {ROUND_TRIP_MS} ms round trip")
     print(f"- one plain TCP stream ({run('sysctl', '-n', 'net.ipv4.tcp_congestion_control').strip()}): {MIB} MiB in {tcp:.1f} s")
     print(f"- {run(GARAGE, '--version').partition(' [')[0]}" if GARAGE else "- Garage is not measured in this run: GARAGE names no program")
+    print("- the gets and the photo: REPLICATION_FACTOR=2, and CAPACITY=1MiB in the reader's home, so that it holds no copy")
     print("\n| what | aim | KeplerFS, fsync | Garage, no fsync |\n| --- | --- | --- | --- |")
     for name in sys.argv[1:] or parts:
         parts[name](tcp)

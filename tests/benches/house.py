@@ -22,6 +22,7 @@ HTTP_PORT = 3000
 GOSSIP_PORT = 4000
 SUBNETS = itertools.count(1)
 LAPTOP = 100
+RARE_GOSSIP_MS = 4000
 SUCCESS = range(200, 300)
 
 
@@ -89,7 +90,7 @@ class House:
         if self.conditions.fsync_ms:
             common |= slow_disk(self.nodes.folder, self.conditions.fsync_ms)
         if self.conditions.has_rare_gossip:
-            common["SWIM_PERIOD_MS"] = "4000"
+            common["SWIM_PERIOD_MS"] = str(RARE_GOSSIP_MS)
         for node in NODES:
             own = {"NODE_ID": f"bench-{node}", "BIND_ADDR": self.address(node), "PLAIN_HTTP_NETWORKS": "198.18.0.0/15"}
             seeds = {"SEEDS": f"{self.address(1)}:{GOSSIP_PORT}"} if node > 1 else {}

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from house import TOKEN, Conditions, House
+from house import RARE_GOSSIP_MS, TOKEN, Conditions, House
 from mounts import mounted
 from rounds import ROUNDS, in_turns, print_table, ratio, spread
 from stores import BUCKET, PRIVATE_ADDRESS, SYSTEMS, run, scratch_folder, setting
@@ -182,7 +182,8 @@ def fsyncs() -> None:
     fast = latencies_ms(QUIET_FAST_DISKS, operations)
     slow = latencies_ms(QUIET_SLOW_DISKS, operations)
     # The fastest samples count, because the others also waited for background commits.
-    report("Fsyncs in a row", count_waits(fast, slow, QUIET_SLOW_DISKS.fsync_ms, min), has_ratios=False)
+    waits = count_waits(fast, slow, QUIET_SLOW_DISKS.fsync_ms, min)
+    report(f"Fsyncs in a row, with SWIM_PERIOD_MS={RARE_GOSSIP_MS}", waits, has_ratios=False)
 
 
 def distance() -> None:

@@ -59,7 +59,7 @@ async fn writes(rounds: usize, changed: usize) -> Result<()> {
     // By operation, then without and with history.
     let mut rates: [[Vec<f64>; 2]; 2] = Default::default();
     for round in 1..=rounds {
-        for (setting, (days, label)) in [("0", "without"), ("7", "with")].into_iter().enumerate() {
+        for (setting, (days, label)) in [("0", "without"), ("30", "with")].into_iter().enumerate() {
             let cluster = Cluster::start_with(3, &[("HISTORY_DAYS", days)]).await?;
             put_all(&cluster, "d", changed, 0).await?;
             for (operation, verb) in ["overwrite", "delete"].into_iter().enumerate() {
