@@ -125,7 +125,7 @@ conformance: ## Every client of S3 and every program on a mount, in full; instal
 	tests/tools/install conformance
 	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/tools/run cluster
 
-bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=household, history, mounts, homes, backup, sync, ageing or photos for other pages
+bench: ## Measure throughput (T=rivals), nodes and features into target/bench; T=household, history, mounts, homes, sync or ageing for other pages
 	tests/benches/run
 
 fmt: ## Format all code

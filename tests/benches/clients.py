@@ -9,11 +9,12 @@ import hmac
 import socket
 import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from io import BufferedReader
+from urllib.parse import quote, urlencode
 
 REGION = "us-east-1"
 TIMEOUT_SECONDS = 300
@@ -30,8 +31,8 @@ class LoadError(Exception):
 class Request:
     head: bytes
     body: bytes
-    # The body that the response must have, if that is known.
-    expected: bytes | None
+    # Reads the response, and raises LoadError if it is wrong.
+    receive: Callable[[BufferedReader], None]
 
 
 @dataclass(frozen=True)
@@ -51,30 +52,39 @@ class Endpoint:
         return f"{'https' if self.certificate else 'http'}://{self.host}:{self.port}"
 
     def put(self, name: str, content: bytes) -> Request:
-        return Request(self.head("PUT", name, len(content)), content, None)
+        return Request(self.head("PUT", name, len(content)), content, partial(check_response, expected=None))
 
     def get(self, name: str, content: bytes) -> Request:
-        return Request(self.head("GET", name, 0), b"", content)
+        return Request(self.head("GET", name, 0), b"", partial(check_response, expected=content))
 
-    def head(self, method: str, name: str, length: int) -> bytes:
-        path = f"/{self.folder}/{name}".rstrip("/")
+    def stat(self, name: str, size: int) -> Request:
+        return Request(self.head("HEAD", name, 0), b"", partial(check_length, expected=size))
+
+    def collect(self, name: str, bodies: list[bytes], query: dict[str, str] | None = None) -> Request:
+        """A GET whose response is appended to `bodies`, so that it can be checked once the clock has stopped."""
+        return Request(self.head("GET", name, 0, query), b"", lambda responses: bodies.append(read_body(responses)))
+
+    def head(self, method: str, name: str, length: int, query: dict[str, str] | None = None) -> bytes:
+        path = quote(f"/{self.folder}/{name}".rstrip("/"))
+        parameters = urlencode(sorted((query or {}).items()), quote_via=quote)
+        target = f"{path}?{parameters}" if parameters else path
         headers = {"host": f"{self.host}:{self.port}"}
         if self.key:
             headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
             headers["x-amz-date"] = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-            headers["authorization"] = self.authorization(method, path, headers)
+            headers["authorization"] = self.authorization(method, path, parameters, headers)
         if method == "PUT":
             headers["content-length"] = str(length)
         lines = "".join(f"{header}: {value}\r\n" for header, value in headers.items())
-        return f"{method} {path} HTTP/1.1\r\n{lines}\r\n".encode()
+        return f"{method} {target} HTTP/1.1\r\n{lines}\r\n".encode()
 
-    def authorization(self, method: str, path: str, headers: dict[str, str]) -> str:
-        """Signature Version 4, for sorted headers and a path that needs no escaping."""
+    def authorization(self, method: str, path: str, parameters: str, headers: dict[str, str]) -> str:
+        """Signature Version 4, for an escaped path, and sorted parameters and headers."""
         date = headers["x-amz-date"]
         scope = f"{date[:8]}/{REGION}/s3/aws4_request"
         names = ";".join(headers)
         lines = "".join(f"{header}:{value}\n" for header, value in headers.items())
-        digest = hashlib.sha256(f"{method}\n{path}\n\n{lines}\n{names}\nUNSIGNED-PAYLOAD".encode()).hexdigest()
+        digest = hashlib.sha256(f"{method}\n{path}\n{parameters}\n{lines}\n{names}\nUNSIGNED-PAYLOAD".encode()).hexdigest()
         signature = f"AWS4{self.secret}".encode()
         for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{date}\n{scope}\n{digest}"]:
             signature = hmac.digest(signature, part.encode(), "sha256")
@@ -101,7 +111,7 @@ class Endpoint:
                 connection.sendall(request.head, socket.MSG_MORE if request.body and not self.certificate else 0)
                 if request.body:
                     connection.sendall(request.body)
-                check_response(responses, request.expected)
+                request.receive(responses)
                 latencies.append(time.monotonic() - began)
         return latencies
 
@@ -111,15 +121,43 @@ def trusting(certificate: str) -> ssl.SSLContext:
     return ssl.create_default_context(cafile=certificate)
 
 
-def check_response(responses: BufferedReader, expected: bytes | None) -> None:
-    """Reads the next response, which must be a success with a Content-Length."""
+def read_head(responses: BufferedReader) -> int | None:
+    """Reads the head of the next response, which must be a success. Returns its Content-Length, if it has one."""
     status = responses.readline(MAX_LINE)
     length = None
     while line := responses.readline(MAX_LINE).strip():
         if line[:15].lower() == b"content-length:":
             length = int(line[15:])
-    if not status.startswith(b"HTTP/1.1 2") or length is None:
-        raise LoadError(f"unexpected response: {status!r} {responses.read(min(length or 0, 300))!r}")
+    if not status.startswith(b"HTTP/1.1 2"):
+        raise LoadError(f"unexpected response: {status!r} {responses.read1(min(length or 0, 300))!r}")
+    return length
+
+
+def read_body(responses: BufferedReader) -> bytes:
+    """Reads the next response, which has a Content-Length or is chunked."""
+    length = read_head(responses)
+    if length is not None:
+        return responses.read(length)
+    chunks = []
+    while size := int(responses.readline(MAX_LINE), 16):
+        chunks.append(responses.read(size))
+        responses.readline(MAX_LINE)
+    responses.readline(MAX_LINE)
+    return b"".join(chunks)
+
+
+def check_length(responses: BufferedReader, expected: int) -> None:
+    """Reads the response to a HEAD."""
+    length = read_head(responses)
+    if length != expected:
+        raise LoadError(f"the file has {length} bytes instead of {expected}")
+
+
+def check_response(responses: BufferedReader, expected: bytes | None) -> None:
+    """Reads the next response, which must have a Content-Length. `expected` is its body, if that is known."""
+    length = read_head(responses)
+    if length is None:
+        raise LoadError("the response has no Content-Length")
     if expected is not None and length != len(expected):
         raise LoadError(f"the response has {length} bytes instead of {len(expected)}")
     offset = 0

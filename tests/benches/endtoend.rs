@@ -6,10 +6,7 @@
 //! `BENCH_FILES` how many small files a lost disk is refilled with, and are restored (100,000), `BENCH_RECORDS` beside how
 //! many past versions names are listed (1,000,000), `BENCH_CHANGED` how many files are overwritten and deleted with and without
 //! history (8,000), `BENCH_TRANSACTIONS` how many SQLite runs on a mount (10,000). With the argument `history` it measures only history.
-//! With the argument `browsing` it measures only thumbnails, archives and a search of `BENCH_NAMES` names (1,000,000).
 
-#[path = "endtoend/browsing.rs"]
-mod browsing;
 #[path = "endtoend/budget.rs"]
 mod budget;
 #[path = "endtoend/history.rs"]
@@ -43,9 +40,6 @@ async fn main() -> Result<()> {
     let number =
         |name: &str, default| std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default);
     let (rounds, large_mib) = (number("BENCH_ROUNDS", 3), number("BENCH_LARGE_MIB", 1024));
-    if std::env::args().any(|argument| argument == "browsing") {
-        return browsing::measure(number("BENCH_NAMES", 1_000_000), large_mib).await;
-    }
     let files = number("BENCH_FILES", 100_000);
     let sizes = history::Sizes {
         rounds,

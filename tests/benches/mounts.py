@@ -18,6 +18,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from clients import REGION, LoadError
+from inputs import source_tree
 from rounds import ROUNDS, chosen_loads, in_turns, print_table, ratio, spread
 from stores import BUCKET, ENVIRONMENT, KEY, SECRET, SYSTEMS, chosen_systems, run, scratch_folder, setting
 
@@ -25,7 +26,6 @@ MIB, PAGE = 1 << 20, 4096
 LARGE_MIB = setting("BENCH_LARGE_MIB", 520)
 FILES = setting("BENCH_MOUNT_FILES", 1_000)
 LINES = 100
-CHECKOUT = Path(__file__).parents[2]
 GIT = "git -c user.name=Test -c user.email=test@example.org -c safe.directory='*'"
 # Random reads end after so many, or so many seconds.
 READS, READ_FOR = 2_000, 15
@@ -117,13 +117,8 @@ def read_random(source):
 
 def make_sources(folder: str) -> None:
     """A tree of this project's files, with an archive and a repository of it. Each copy has bytes that nothing else has."""
-    names = run(["git", "-C", str(CHECKOUT), "ls-files", "cli", "node", "protocol", "frontend"]).splitlines()
     for tree in ("tar", "cp", "rsync", "git"):
-        for number in range(FILES):
-            copy, index = divmod(number, len(names))
-            path = Path(folder, tree, str(copy), names[index])
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes((CHECKOUT / names[index]).read_bytes() + os.urandom(8).hex().encode())
+        source_tree(Path(folder, tree), FILES)
     script = f"tar cf tree.tar -C tar . && cd git && git init -q && git add -Af && {GIT} commit -qm tree && git gc -q"
     subprocess.run(script, shell=True, cwd=folder, env=ENVIRONMENT, check=True)
 

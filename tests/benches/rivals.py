@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from clients import REGION, Endpoint, LoadError
+from inputs import flush, write_random
 from rounds import ROUNDS, chosen_loads, in_turns, print_table, ratio, spread
 from stores import CURL, Nodes, System, chosen_systems, run, scratch_folder, setting
 from transfers import Client, rclone
@@ -46,8 +47,7 @@ def large_file(folder: Path, name: str = "large") -> Path:
     """A file of random bytes, in the page cache. Each system gets it once, on a new cluster."""
     path = folder / name
     if not path.exists():
-        with path.open("wb") as file:
-            file.writelines(os.urandom(1 << 20) for _ in range(LARGE_BYTES >> 20))
+        write_random(path, LARGE_BYTES >> 20)
     subprocess.run(["cat", path], stdout=subprocess.DEVNULL, check=True)
     return path
 
@@ -61,11 +61,6 @@ def small_files(folder: Path, count: int, name: str = "tree", size: int = 4096) 
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(os.urandom(size))
     return tree
-
-
-def flush(folder: Path) -> None:
-    """Writes out the folder's file system only: the smoke test runs beside tests that hold back writes."""
-    run(["sync", "--file-system", str(folder)])
 
 
 def measure_disk(inputs: Path) -> Figures:
@@ -99,22 +94,13 @@ class Cluster:
             self.curl += ["-u", f"{endpoint.key}:{endpoint.secret}"]
         self.curl.append(f"{endpoint.url}/{endpoint.folder}/large")
 
-    @property
-    def pids(self) -> list[int]:
-        if any(process.poll() is not None for process in self.nodes.processes):
-            raise LoadError("a node has exited")
-        return [process.pid for process in self.nodes.processes]
-
-    def cpu_seconds(self) -> float:
-        stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids]
-        return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
-
     def written_bytes(self) -> float:
         """What a node has written to its disk, on average."""
-        return statistics.mean(int(re.search(r"\nwrite_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[1]) for pid in self.pids)
+        counters = [Path(f"/proc/{pid}/io").read_text() for pid in self.nodes.pids()]
+        return statistics.mean(int(re.search(r"\nwrite_bytes: (\d+)", text)[1]) for text in counters)
 
     def peak_memory(self) -> Figures:
-        lines = [line for pid in self.pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
+        lines = [line for pid in self.nodes.pids() for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
         return {"mib": max(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024}
 
     def evict(self) -> None:
@@ -133,9 +119,9 @@ class Cluster:
         time.sleep(NOTICE_SECONDS)
 
     def transfer(self, command: list[str], environment: dict[str, str] | None = None) -> Figures:
-        cpu, began = self.cpu_seconds(), time.monotonic()
+        cpu, began = self.nodes.cpu_seconds(), time.monotonic()
         run(command, environment)
-        return {"mb_per_s": LARGE_BYTES / 1e6 / (time.monotonic() - began), "cpu": self.cpu_seconds() - cpu}
+        return {"mb_per_s": LARGE_BYTES / 1e6 / (time.monotonic() - began), "cpu": self.nodes.cpu_seconds() - cpu}
 
     def put_large(self) -> Figures:
         path = large_file(self.inputs)
@@ -172,14 +158,14 @@ class Cluster:
         if operation == "get":
             chance.shuffle(requests)
         flush(self.inputs)
-        cpu = self.cpu_seconds()
+        cpu = self.nodes.cpu_seconds()
         client_cpu = time.process_time()
         began = time.monotonic()
         latencies = sorted(self.endpoint.send(requests, clients))
         return {
             "per_s": len(latencies) / (time.monotonic() - began),
             "client_cpu": time.process_time() - client_cpu,
-            "cpu": self.cpu_seconds() - cpu,
+            "cpu": self.nodes.cpu_seconds() - cpu,
             "p50": 1000 * statistics.median(latencies),
             "p99": 1000 * latencies[len(latencies) * 99 // 100],
         }
@@ -191,20 +177,15 @@ class Cluster:
         flush(self.inputs)
         return self.transfer(command, {"HOME": str(self.inputs)})
 
-    def kepler(self, *arguments: str) -> str:
-        """Runs the client of the nodes' own build."""
-        client = str(Path(self.nodes.program).with_name("kepler"))
-        return run([client, "--url", self.endpoint.url, *arguments], {"HOME": str(self.nodes.folder)})
-
     def command(self, files: int, *arguments: str) -> Figures:
         flush(self.inputs)
-        cpu = self.cpu_seconds()
+        cpu = self.nodes.cpu_seconds()
         written = self.written_bytes()
         began = time.monotonic()
-        self.kepler(*arguments)
+        self.nodes.kepler(self.endpoint, *arguments)
         return {
             "files_per_s": files / (time.monotonic() - began),
-            "cpu": self.cpu_seconds() - cpu,
+            "cpu": self.nodes.cpu_seconds() - cpu,
             "kb": (self.written_bytes() - written) / files / 1000,
         }
 
@@ -222,7 +203,7 @@ class Cluster:
         return self.command(FOLDER_FILES, "rm", "--recursive", "--force", "renamed/")
 
     def client_loads(self, has_commands: bool) -> Iterator[dict[str, Callable[[], Figures]]]:
-        client = Client(self.nodes, self.endpoint, self.cpu_seconds)
+        client = Client(self.nodes, self.endpoint, self.nodes.cpu_seconds)
         film = partial(large_file, self.inputs, "film")
         photos = partial(small_files, self.inputs, PHOTOS, "photos", 3 << 20)
         # A two-way sync leaves its state in the folder, so each cluster gets new ones.
@@ -263,7 +244,7 @@ class Cluster:
                 puts = str(min(SINGLE_PUTS, int(count)))
                 groups.append({f"put {name}, one client": partial(self.many, "put", size, puts, clients=1)})
         if "parts" in LOADS and self.endpoint.key:
-            groups.append({f"put {LARGE}, eight parts at once": self.put_parts})
+            groups.append({f"put {LARGE}, eight parts of 16 MiB at once": self.put_parts})
         if "client" in LOADS and (shutil.which("rclone") if self.endpoint.key else system.is_kepler):
             groups.extend(self.client_loads(system.has_commands))
         if "sync" in LOADS and system.has_commands:

@@ -63,6 +63,8 @@ class Nodes:
         self.program = program
         self.folder = folder
         self.processes: list[subprocess.Popen[bytes]] = []
+        # The arguments and variables with which each node was started.
+        self.launches: dict[int, tuple[list[str], dict[str, str]]] = {}
         for node in NODES:
             self.home(node).mkdir()
 
@@ -70,6 +72,7 @@ class Nodes:
         return self.folder / f"n{node}"
 
     def spawn(self, node: int, arguments: list[str], variables: dict[str, str]) -> None:
+        self.launches[node] = (arguments, variables)
         home = self.home(node)
         environment = ENVIRONMENT | {"HOME": str(home)} | variables
         with (home / "log").open("w") as log:
@@ -94,6 +97,25 @@ class Nodes:
         process.kill()
         process.wait()
 
+    def restart_last(self, further_variables: dict[str, str]) -> None:
+        """Starts the node that `kill_last` has ended."""
+        arguments, variables = self.launches[NODES[-1]]
+        self.spawn(NODES[-1], arguments, variables | further_variables)
+
+    def kepler(self, endpoint: Endpoint, *arguments: str) -> str:
+        """Runs the client of the nodes' own build."""
+        client = str(Path(self.program).with_name("kepler"))
+        return run([client, "--url", endpoint.url, *arguments], {"HOME": str(self.folder)})
+
+    def pids(self) -> list[int]:
+        if any(process.poll() is not None for process in self.processes):
+            raise LoadError("a node has exited")
+        return [process.pid for process in self.processes]
+
+    def cpu_seconds(self) -> float:
+        stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids()]
+        return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
 
 def slow_disk(folder: Path, delay_ms: int) -> dict[str, str]:
     """The variables that delay each fsync of a node, by a library that is built in `folder`."""
@@ -102,9 +124,14 @@ def slow_disk(folder: Path, delay_ms: int) -> dict[str, str]:
     return {"LD_PRELOAD": library}
 
 
-def start_kepler(nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_slow_disk: bool = False, base: int = 3600) -> Endpoint:
-    """Uses the ports just above `base`."""
+def start_kepler(
+    nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_slow_disk: bool = False, has_backups: bool = False, base: int = 3600
+) -> Endpoint:
+    """Uses the ports just above `base`. With `has_backups`, backups may be put in `backups` in the cluster's folder."""
     common = slow_disk(nodes.folder, 10) if has_slow_disk else {}
+    if has_backups:
+        common |= {"BACKUP_DIRS": str(nodes.folder / "backups"), "CLUSTER_KEY": secrets.token_hex(32)}
+        (nodes.folder / "backups").mkdir()
     for node in NODES:
         # Fails if another server has the port, which would otherwise get the load.
         socket.create_server((LOOPBACK, base + node)).close()
@@ -115,9 +142,8 @@ def start_kepler(nodes: Nodes, is_s3: bool = False, is_coded: bool = False, has_
         nodes.wait_for(check_members, f"http://{LOOPBACK}:{base + node}")
     native = Endpoint(LOOPBACK, base + 1, f"v1/files/{BUCKET}")
     if is_coded:
-        client = str(Path(nodes.program).with_name("kepler"))
         # A new cluster refuses a scheme until its members have agreed on their format level.
-        nodes.wait_for(run, [client, "--url", native.url, "cluster", "redundancy", "2+1", "--yes"], {"HOME": str(nodes.folder)})
+        nodes.wait_for(nodes.kepler, native, "cluster", "redundancy", "2+1", "--yes")
     # A folder with a file is also a bucket.
     nodes.wait_for(native.send, [native.put("bucket", b"bucket")])
     return Endpoint(LOOPBACK, base + 1, BUCKET, "root", "kepler") if is_s3 else native

@@ -30,3 +30,18 @@ for row in 'get 1 MiB' 'download 2 photos' 'upload 5 files, two-way'; do
 done
 rmdir data || fail 'the run left files behind'
 ok 'both APIs are measured'
+
+features() { BENCH_SCALE=${BENCH_SCALE:-0.02} make --silent -C "$root" bench T=features; }
+BENCH_SCALE=0 refuses 'positive number' features
+BENCH_SYSTEMS=absent refuses 'the peers are' features
+BENCH_ROWS='no such row' refuses 'nothing was measured' features
+KEPLER_BIN_DIR=$work/broken BENCH_ROWS=HEAD refuses 'the cluster did not start' features
+
+# The other rows need programs that may be missing. They run too if those are there.
+features
+for row in 'S3: HEAD' 'S3: a walk' 'history: restore' 'trash: list' 'trash: undelete' 'trash: empty' 'refill a lost disk' \
+  'backup to a disk: first' 'backup to a disk: unchanged' 'a small save during a backup, divided'; do
+  grep -Eq "^\| ${row}[^|]*\| - \| [0-9][0-9,.]* \|" page.md || fail "the report has no figure for $row"
+done
+rmdir data || fail 'the run left files behind'
+ok 'the features are measured'
