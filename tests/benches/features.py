@@ -4,7 +4,7 @@
   BENCH_SCALE    multiplies all sizes (1); it may be a fraction, such as 0.1
   BENCH_ROUNDS   how often the systems take turns (3)
   BENCH_ROWS     a regular expression: only these rows, and those that come before them in the same turn
-  BENCH_SYSTEMS  the peers (minio weed garage restic vipsthumbnail rclone); `kepler` alone measures none
+  BENCH_SYSTEMS  the peers (minio weed restic vipsthumbnail rclone); `garage` may be added, and `kepler` alone measures none
 
 KEPLER_BIN_DIR, BENCH_EARLIER and BENCH_DIR work as in `tests/benches/rivals`. The report names each program that is missing.
 With micromamba, the stores, restic, rclone, mc and s5cmd are installed. tests/tools/install adds aws, cjpeg and Chromium, and
@@ -167,10 +167,12 @@ def measure(comparison: Comparison, loads: dict[str, Load], inputs: Path, result
                 print(f"- {system} failed at \"{comparison.rows[0]}\": {' '.join(str(error).split())}")
                 results.has_own_failure |= system in (OWN, EARLIER)
                 del rounds[system]
-            print(f"{comparison.rows[0]}: the turn of {system} took {time.monotonic() - began:.1f} s", file=sys.stderr)
+            else:
+                figures = ", ".join(f"{figure:,.1f}" for figure in rounds[system][-1])
+                print(f"{comparison.rows[0]}: {system}: {figures}; the turn took {time.monotonic() - began:.1f} s", file=sys.stderr)
     for index, title in enumerate(comparison.rows[:count]):
-        figures = {system: [turn[index] for turn in turns] for system, turns in rounds.items()}
-        results.rows[title] = Row(comparison.conditions if index == 0 else "as above", figures)
+        by_system = {system: [turn[index] for turn in turns] for system, turns in rounds.items()}
+        results.rows[title] = Row(comparison.conditions if index == 0 else "as above", by_system)
 
 
 def cells(row: Row) -> dict[str, str]:

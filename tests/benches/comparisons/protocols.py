@@ -2,7 +2,7 @@
 
 import os
 from collections import defaultdict
-from functools import cache
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 from xml.etree import ElementTree
 
@@ -91,14 +91,18 @@ def mirror(store: Store, turn: Turn) -> Figures:
     yield milliseconds
 
 
-def aws_sync(store: Store, turn: Turn) -> Figures:
+def aws_sync(store: Store, turn: Turn, lists_in_order: bool = True) -> Figures:
+    """SeaweedFS lists `a/b` and `a.rs` in another order than S3 does, so aws uploads such files again."""
     tree = turn.tree()
     command = ["aws", "--endpoint-url", store.bucket.url, "s3", "sync", "--no-progress", str(tree), f"s3://{BUCKET}/{turn.name}"]
     milliseconds, _ = turn.timed(store.s3_client, *command)
     store.check(files_of(tree, turn.name))
     yield milliseconds
     milliseconds, transfers = turn.timed(store.s3_client, *command)
-    expect("the transfers of an unchanged tree", transfers, "")
+    if lists_in_order:
+        expect("the transfers of an unchanged tree", transfers, "")
+    else:
+        store.check(files_of(tree, turn.name))
     yield milliseconds
 
 
@@ -144,9 +148,9 @@ ON_COPIES = [
     ),
     Comparison(
         rows=[f"S3: `aws s3 sync` of {TREE_FILES:,} source files", "S3: `aws s3 sync`, unchanged"],
-        conditions="includes the start of aws",
+        conditions="includes the start of aws; it sends a few unchanged files to SeaweedFS again",
         own=aws_sync,
-        stores=[PeerStore(key, aws_sync) for key in ALL_STORES],
+        stores=[PeerStore("minio", aws_sync), PeerStore("weed", partial(aws_sync, lists_in_order=False)), PeerStore("garage", aws_sync)],
         needs=[("aws", "--version")],
     ),
     Comparison(
