@@ -224,11 +224,6 @@ impl Catalog {
         if self.fence.has_voted(attempt) {
             return Ok(Verdict::Voted);
         }
-        let is_held =
-            |name| self.fence.standing(name, *roster, step.now).is_some_and(|other| other != *attempt);
-        if reserve.bases().any(|(name, _)| is_held(name)) {
-            return Ok(Verdict::Held);
-        }
         for (name, base) in reserve.bases() {
             // An attempt whose dot is already stored or closed can get no vote.
             if !stands(step, name, base)? || self.knowledge.contains(attempt) {
@@ -237,6 +232,12 @@ impl Catalog {
         }
         if is_outranked(step, reserve)? {
             return Ok(Verdict::Gone);
+        }
+        // After the base, so that the loser of a race does not wait for a reservation that a rival has left behind.
+        let is_held =
+            |name| self.fence.standing(name, *roster, step.now).is_some_and(|other| other != *attempt);
+        if reserve.bases().any(|(name, _)| is_held(name)) {
+            return Ok(Verdict::Held);
         }
         if self.fence.may_have_lost_reservation(*roster, step.now) {
             return Ok(Verdict::Held);

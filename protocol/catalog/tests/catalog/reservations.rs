@@ -90,6 +90,13 @@ fn a_lost_reservation_gets_no_vote_and_a_vote_survives_a_restart() {
 }
 
 #[test]
+fn a_reservation_that_was_left_behind_does_not_hide_that_the_base_is_gone() {
+    let mut net = cluster_with_reservation();
+    net.put(RIVAL, &file(), 1, Precondition::None, Durability::All);
+    assert!(matches!(reserve(&mut net, RIVAL), Response::Gone(_)));
+}
+
+#[test]
 fn a_restarted_replica_waits_out_the_reservation_of_a_silent_member() {
     let mut net = cluster_with_reservation();
     net.partition(&[HOLDER]);
