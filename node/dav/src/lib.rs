@@ -5,7 +5,7 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `asked`, `conditions`, `depth`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
+//! | `asked`, `conditions`, `depth`, `xml_body`, `mtime` | checking a request's headers and body |
 //! | `namespaces` | the XML namespaces of properties |
 //! | `propfind` | listings, which do not use the library |
 //! | `filesystem`, `tree`, `entry`, `file` | the file system that the library works on |
@@ -16,7 +16,6 @@
 mod asked;
 mod conditions;
 mod depth;
-mod digests;
 mod entry;
 mod file;
 mod filesystem;
@@ -29,8 +28,8 @@ mod xml_body;
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -45,7 +44,7 @@ use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
 use kepler_http::files::{KEPLER_CONSISTENCY, PRIVATE_FILE_CACHING};
 use kepler_http::routes::DRIVE;
-use kepler_service::{Body, Freshness, ReadError, WriteError};
+use kepler_service::{Body, BodyError, Freshness, ReadError, WriteError};
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
@@ -132,6 +131,7 @@ async fn dispatch(
             Ok(length) => body.announced = body.announced.or(length),
             Err(status) => return Ok(status.into_response()),
         }
+        body.expect_checksums(&head.headers)?;
         return store(tree, head, body.into_body(slot)).await;
     }
     let xml = body.collect(xml_body::MAX_BYTES).await?;
@@ -147,9 +147,16 @@ async fn dispatch(
 /// Answers a `PUT` or `PATCH`.
 async fn store(mut tree: Tree, head: Parts, body: Body) -> Result<Response, Failure> {
     tree.mtime = mtime::of_upload(&head.headers)?;
-    let (body, verdict) = digests::verify(&head.headers, body)?;
-    let response = answer(tree, head, body).await;
-    verdict.failure().map_or(Ok(response), Err)
+    // The library reports any failure of a body alike, so the cause is kept here.
+    let mismatch = Arc::new(OnceLock::new());
+    let noted = Arc::clone(&mismatch);
+    let body = body.inspect_err(move |error| {
+        if let BodyError::Mismatch(header) = error {
+            noted.get_or_init(|| *header);
+        }
+    });
+    let response = answer(tree, head, Box::pin(body)).await;
+    mismatch.get().map_or(Ok(response), |header| Err(BodyError::Mismatch(header).into()))
 }
 
 /// Hands a request to the library, and corrects its answer.

@@ -1,7 +1,7 @@
 //! Bodies on their way in and out.
 //!
 //! Invariants: an upload ends cleanly only if every byte that was announced came and the
-//! connection still stands, so a truncated upload never looks whole; a client may be slow, but
+//! connection still stands, so a truncated upload never looks whole; the same holds for its checksums; a client may be slow, but
 //! neither silent nor endlessly slow; pieces of an upload have at most [`PIECE`] bytes and the next one is read
 //! only when the last was taken.
 
@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use warp::http::header::{self, HeaderMap};
 
+use crate::digests::Digests;
 use crate::error::Failure;
 use crate::{Limits, ListenerState};
 
@@ -31,6 +32,7 @@ pub struct Upload {
     /// The `Content-Length`, if there is one.
     pub announced: Option<u64>,
     max: u64,
+    digests: Digests,
     /// How long it took to send what was asked for.
     waited: Duration,
     /// Cancelled when the request's handler is gone, which means that its connection is.
@@ -56,10 +58,24 @@ impl Upload {
             received: 0,
             announced: length.and_then(|length| length.parse().ok()),
             max: shared.config.limits.max_file_bytes,
+            digests: Digests::default(),
             shared,
             waited: Duration::ZERO,
             gone,
         }
+    }
+
+    /// Makes the body end with an error unless it matches the checksums in `headers`.
+    ///
+    /// # Errors
+    /// 400: a checksum is malformed, or its algorithm is unknown.
+    pub fn expect_checksums(&mut self, headers: &HeaderMap) -> Result<(), Failure> {
+        self.digests = Digests::announced_in(headers)?;
+        Ok(())
+    }
+
+    pub(crate) const fn has_checksum(&self) -> bool {
+        !self.digests.is_empty()
     }
 
     /// Reads a small body whole, such as one of JSON.
@@ -104,6 +120,11 @@ impl Upload {
             Ok(Some(Ok(bytes))) => {
                 self.received += bytes.len() as u64;
                 self.shared.metrics.http.bytes_in.inc_by(bytes.len() as u64);
+                self.digests.update(&bytes);
+                // A reader that knows the length need not ask for the end.
+                if self.announced == Some(self.received) {
+                    self.digests.verify()?;
+                }
                 if self.received > self.max { Err(BodyError::TooLarge(self.max)) } else { Ok(Some(bytes)) }
             }
             Ok(Some(Err(error))) => Err(BodyError::Broken(error)),
@@ -116,7 +137,7 @@ impl Upload {
                 _ if self.gone.is_cancelled() => {
                     Err(BodyError::Broken("the connection was closed".to_owned()))
                 }
-                _ => Ok(None),
+                _ => self.digests.verify().map(|()| None),
             },
             Err(_) if left >= body_idle => Err(BodyError::Idle(body_idle)),
             Err(_) => Err(BodyError::Slow { received: self.received, waited: self.waited }),

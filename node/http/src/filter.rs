@@ -114,9 +114,10 @@ impl Handler {
         call().then(answer).boxed()
     }
 
-    async fn answer(&self, call: Call) -> Result<Response, Failure> {
+    async fn answer(&self, mut call: Call) -> Result<Response, Failure> {
         let arguments = Arguments::parse(self.operation, call.path.as_str(), &call.query)?;
         (self.check)(&call)?;
+        call.body.expect_checksums(&call.headers)?;
         let mut response = (self.run)(call, arguments).await?;
         // A handler that builds its own response may have chosen 206 or 304.
         if response.status() == StatusCode::OK {

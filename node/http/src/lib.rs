@@ -16,7 +16,7 @@
 //! | `cluster`, `keys`, `users`, `second_factors`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `recent_files`, `sizes`, `thumbnails`, `shares`, `signins`, `oidc` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
-//! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
+//! | [`body`], [`digests`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, their checksums, headers, preconditions and ranges |
 //! | [`error`] | errors as RFC 9457 problems |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -31,6 +31,7 @@ mod chunks;
 mod cluster;
 mod code_refusals;
 mod conditions;
+pub mod digests;
 pub mod error;
 pub mod files;
 mod filter;

@@ -35,6 +35,11 @@ pub(crate) async fn post(call: Call, params: UploadForm) -> Result<Uploaded, Fai
             "send a form of type multipart/form-data with a boundary, or PUT a single file by its name",
         )
     })?;
+    if call.body.has_checksum() {
+        return Err(Failure::bad_parameter(
+            "a form's files are stored before its checksum could be checked: send each file with PUT",
+        ));
+    }
     let _slot = call.shared.upload_slot()?;
     let unparsed = Arc::new(AtomicUsize::new(0));
     let mut form = Multipart::new(held_back(call.body.into_body(None), Arc::clone(&unparsed)), boundary);

@@ -6,6 +6,7 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use kepler_http::digests::decode_md5;
 use kepler_service::{Body, BodyError, OpenFile};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::sums::Sums;
@@ -90,8 +91,8 @@ impl AnnouncedSums {
     pub fn read(headers: &HeaderMap, trailers: Option<PendingTrailers>) -> S3Result<Self> {
         let text = |name| header(headers, name);
         let md5 = text("content-md5").map(|text| {
-            let md5 = base64_simd::STANDARD.decode_to_vec(text).ok().filter(|md5| md5.len() == 16);
-            md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not 16 bytes in base 64."))
+            decode_md5(text)
+                .ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not 16 bytes in base 64."))
         });
         let mut checksum = in_headers(headers)?.map(|(algorithm, sum)| (algorithm, Some(sum.to_owned())));
         for trailer in text("x-amz-trailer").into_iter().flat_map(|names| names.split(',')) {

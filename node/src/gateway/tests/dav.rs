@@ -142,10 +142,7 @@ async fn an_upload_is_stored_only_if_it_matches_its_checksum() {
         gateway.put("/dav/a", "old").await;
         for damaged in ["now", ""] {
             let refused = ask(&gateway, "PUT /dav/a", &[checksum], damaged).await;
-            assert!(
-                refused.status == 400 && text(&refused).contains("does not match"),
-                "{checksum}: {refused:?}"
-            );
+            assert!(refused.status == 400 && text(&refused).contains("mismatch"), "{checksum}: {refused:?}");
             assert_eq!(text(&gateway.get("/dav/a").await), "old", "{checksum}");
         }
         assert_eq!(ask(&gateway, "PUT /dav/a", &[checksum], "new").await.status, 204, "{checksum}");

@@ -4,8 +4,8 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 
 use super::operation::{
-    ATTRIBUTES, CONSISTENCY, CONTENT_TYPE, DISPOSITION, ETAG, FILE_HEADERS, IF_ABSENT, IF_CHANGED, IF_MATCH,
-    KEEP_TAIL, RANGE, RECEIPT_HEADERS, SCOPE, SYNC_REPORT,
+    ATTRIBUTES, CONSISTENCY, CONTENT_DIGEST, CONTENT_MD5, CONTENT_TYPE, DISPOSITION, ETAG, FILE_HEADERS,
+    IF_ABSENT, IF_CHANGED, IF_MATCH, KEEP_TAIL, RANGE, RECEIPT_HEADERS, SCOPE, SYNC_REPORT,
 };
 use super::{Form, Json, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
@@ -79,7 +79,7 @@ endpoint! {
         pub durability: Durability,
     }
     Put "/v1/files/{name}": Raw => Json<api::Receipt>,
-    headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT],
+    headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT, CONTENT_MD5, CONTENT_DIGEST],
     response_headers: RECEIPT_HEADERS,
     success: "The file is stored at the requested durability.",
 }
@@ -101,7 +101,7 @@ endpoint! {
         pub durability: Durability,
     }
     Patch "/v1/files/{name}": Raw => Json<api::Receipt>,
-    headers: &[CONTENT_TYPE, ATTRIBUTES, KEEP_TAIL, IF_MATCH, IF_ABSENT],
+    headers: &[CONTENT_TYPE, ATTRIBUTES, KEEP_TAIL, IF_MATCH, IF_ABSENT, CONTENT_MD5, CONTENT_DIGEST],
     response_headers: RECEIPT_HEADERS,
     success: "The new version is stored at the requested durability.",
 }

@@ -163,6 +163,14 @@ pub(super) const ATTRIBUTES: Header = Header {
     doc: "The attributes to store with the file, encoded like a query string.",
 };
 
+pub(super) const CONTENT_MD5: Header =
+    Header { name: "Content-MD5", doc: "The MD5 that the body must have, in base 64." };
+
+pub(super) const CONTENT_DIGEST: Header = Header {
+    name: "Content-Digest",
+    doc: "The checksum that the body must have, as `sha-256=:BASE64:` or `sha-512=:BASE64:`.",
+};
+
 pub(super) const KEEP_TAIL: Header = Header {
     name: "Kepler-Keep-Tail",
     doc: "`1`: reuse the short chunks at the file's end, so that an append stores little. The CID then differs from a PUT's.",

@@ -4,7 +4,7 @@ use kepler_types::name::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::operation::{IF_ABSENT, IF_MATCH, RECEIPT_HEADERS};
+use super::operation::{CONTENT_DIGEST, CONTENT_MD5, IF_ABSENT, IF_MATCH, RECEIPT_HEADERS};
 use super::{Json, Lines, Nothing, Raw, endpoint};
 use crate::{self as api, Durability};
 
@@ -78,6 +78,7 @@ endpoint! {
         pub durability: Durability,
     }
     Post "/v1/pages": Raw => Json<api::PageOutcomes>,
+    headers: &[CONTENT_MD5, CONTENT_DIGEST],
     success: "The receipt or the problem of each file. Files succeed and fail independently.",
 }
 
@@ -168,6 +169,7 @@ endpoint! {
         pub part: u32,
     }
     Put "/v1/uploads/{id}/{part}": Raw => Json<api::UploadPart>,
+    headers: &[CONTENT_MD5, CONTENT_DIGEST],
     success: "The part is stored.",
 }
 
