@@ -85,6 +85,7 @@ impl Writer<'_> {
             let name = version.name.as_str();
             self.leave_folders(name)?;
             let written = match (&version.content, &version.moved) {
+                _ if version.is_duplicate_of(&versions[0]) => Ok(()),
                 (Some(content), _) => self.write_version(version, content, rank == 0),
                 (None, Some(moved)) if !self.merge.is_seen(&moved.dot) => {
                     Err(anyhow::anyhow!("it was moved to {}, which none of the databases lists", moved.name))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_api as api;
 use kepler_api::endpoint::GetChanges;
 use kepler_api::wire::FeedChange;
-use kepler_service::{ChangeCursor, ChangeQuery, FeedError, FeedPage, GuardedServices, LiveName};
+use kepler_service::{ChangeCursor, ChangeQuery, FeedError, FeedPage, GuardedServices};
 use kepler_types::access::Caller;
 use tokio::sync::OwnedSemaphorePermit;
 use warp::http::{StatusCode, header};
@@ -102,7 +102,7 @@ fn describe(
         version: version.map(|version| version.dot.to_string()),
         created_at: version.map(|version| version.created_at),
         by: version.and_then(|version| version.by.clone()).filter(|_| shows_writers),
-        file: head.and_then(|head| file_entry(LiveName { head, conflicts })),
+        file: head.and_then(|head| file_entry(head, conflicts)),
     }
 }
 

@@ -10,10 +10,11 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::object_version::without_label;
 use kepler_service::{
-    Body, BodyError, ContentPiece, Description, ListQuery, LiveName, MissingResource, OpenFile, Page,
-    ReadError, Receipt, Source, WriteRequest,
+    Body, BodyError, ContentPiece, Description, ListQuery, MissingResource, OpenFile, Page, ReadError,
+    Receipt, Source, WriteRequest,
 };
 use kepler_types::file_meta::pinned;
+use kepler_types::version::Version;
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName};
 use warp::reply::{Reply, Response};
@@ -217,7 +218,7 @@ pub(crate) fn listing_response(
     inexact: Vec<api::Inexact>,
     consistency: Consistency,
 ) -> WithHeaders<api::Listing> {
-    let files = page.files.into_iter().filter_map(file_entry);
+    let files = page.files.into_iter().filter_map(|live| file_entry(live.head, live.conflicts));
     let listing = api::Listing { files: files.collect(), prefixes: page.prefixes, next: page.next, inexact };
     with_consistency(listing, consistency)
 }
@@ -228,7 +229,7 @@ pub(crate) fn with_consistency<T>(value: T, consistency: Consistency) -> WithHea
 }
 
 /// A live name as a listing shows it.
-pub(crate) fn file_entry(LiveName { head, conflicts }: LiveName) -> Option<api::FileEntry> {
+pub(crate) fn file_entry(head: Version, conflicts: usize) -> Option<api::FileEntry> {
     let content = head.content?;
     Some(api::FileEntry {
         name: head.name,

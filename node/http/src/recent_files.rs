@@ -54,7 +54,7 @@ fn recent_file(
         first.by == last_save.by && first.created_at.0.abs_diff(last_save.created_at.0) <= ADDING_MILLIS
     });
     Some(RecentFile {
-        file: file_entry(live)?,
+        file: file_entry(live.head, live.conflicts)?,
         saved_at: last_save.created_at,
         saved_by: author(&last_save),
         is_new,

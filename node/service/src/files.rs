@@ -31,7 +31,7 @@ use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
-use kepler_types::version::{Dot, Version};
+use kepler_types::version::{Dot, Version, count_conflicts};
 use tokio::sync::watch;
 
 use self::changes::Feed;
@@ -80,7 +80,7 @@ impl FileServices {
 /// A file opened for reading.
 pub struct OpenFile {
     pub version: Version,
-    /// The number of other surviving versions, without tombstones.
+    /// See [`count_conflicts`].
     pub conflicts: usize,
     /// Whether the name is not known to have had any other version, earlier or concurrent.
     pub is_only_version: bool,
@@ -182,13 +182,13 @@ impl Files {
         Ok(OpenFile {
             is_only_version: version.depth() == 1 && found.survivors.len() == 1 && !found.has_tombstone,
             version,
-            conflicts: found.survivors.len() - 1,
+            conflicts: count_conflicts(&found.survivors),
             consistency: found.consistency,
             reader: Box::new(move |range| reader.read_range(&content, dot, range)),
         })
     }
 
-    /// The surviving versions of a name, and the owners and holders of its head's chunks.
+    /// The head and the conflicts of a name, and the owners and holders of its head's chunks.
     pub async fn stat(&self, name: &Name) -> Result<api::Stat, ReadError> {
         let (head, found) = self.names.survivor(name, None, Consistency::Local).await?;
         let dag = self.reader.chunks_of(&head, MAX_STAT_CHUNKS).await?;
@@ -221,6 +221,7 @@ impl Files {
         let mut versions: Vec<api::VersionInfo> =
             found.survivors.iter().filter_map(|v| version_info(v, v.dot == head.dot)).collect();
         versions.sort_by_key(|v| !v.head);
+        versions.truncate(1 + count_conflicts(&found.survivors));
         let consistency = found.consistency.as_str().to_owned();
         Ok(api::Stat { name: name.clone(), versions, chunks, consistency })
     }

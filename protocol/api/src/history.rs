@@ -41,7 +41,10 @@ pub struct HistoryVersion {
     pub by: Option<CallerId>,
     /// Whether reads return it.
     pub head: bool,
-    /// How it ended; absent for the head and for conflicts.
+    /// Whether it was written concurrently with the head, and has the same CID, type and attributes.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub duplicate: bool,
+    /// How it ended; absent for the head, its duplicates and its conflicts.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub ended: Option<VersionEnd>,
 }

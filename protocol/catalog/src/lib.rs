@@ -9,7 +9,8 @@
 //! - A *stub* is the row that remains of a superseded version or a closed dot.
 //! - The *home replicas* of a name are the N roster members that vote on it. A *quorum* is a majority of them.
 //!   During a roster change a name has two such *home lists*, and needs a quorum in each.
-//! - A name's *head* is the survivor that a read returns. Its other survivors with content are conflicts.
+//! - A name's *head* is the survivor that a read returns. Its other survivors with content are conflicts, unless
+//!   all are its *duplicates*, with the same CID, type and attributes.
 //! - A *fenced* write is a conditional write or a move. It reserves its names before it publishes.
 //!
 //! A quorum write gets a dot (`write`) and reads its name from a quorum (`read`). A fenced write then reserves the

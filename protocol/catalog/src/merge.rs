@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kepler_types::name::Name;
-use kepler_types::version::{Dot, Origin, Version};
+use kepler_types::version::{Dot, Origin, Version, count_conflicts};
 
 use crate::census::Census;
 use crate::command::{Electorate, Ends};
@@ -364,13 +364,12 @@ impl Catalog {
 
     /// Emits [`Event::Conflict`] if the `new` dots gave a name its first conflict.
     fn emit_conflict(&mut self, survivors: &[Survivor], new: &[Dot]) {
-        let live = || survivors.iter().filter(|s| s.published && !s.version.is_tombstone());
-        let before = live().filter(|s| !new.contains(&s.version.dot)).count();
-        if before < 2
-            && live().count() >= 2
-            && let Some(any) = live().next()
+        let published = || survivors.iter().filter(|s| s.published).map(|s| &s.version);
+        if count_conflicts(published()) > 0
+            && count_conflicts(published().filter(|version| !new.contains(&version.dot))) == 0
+            && let Some(any) = published().next()
         {
-            self.events.push_back(Event::Conflict { name: any.version.name.clone() });
+            self.events.push_back(Event::Conflict { name: any.name.clone() });
         }
     }
 }

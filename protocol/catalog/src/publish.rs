@@ -138,14 +138,21 @@ impl Catalog {
         };
         let Some(dot) = op.dot else { return Ok(None) };
         let mut superseded = self.superseded_by(step, op)?;
+        let is_base = |s: &Survivor| op.precondition == Precondition::Head(s.version.dot);
+        let base = superseded.iter().find(|s| is_base(s)).map(|s| s.version.clone());
+        // Clients see the base and its duplicates as one version, so these end together.
+        let ends_with_base =
+            |s: &Survivor| is_base(s) || base.as_ref().is_some_and(|base| s.version.is_duplicate_of(base));
         superseded.retain(|s| match (single, op.precondition) {
+            (Some(dot), Precondition::Head(head)) if dot == head => ends_with_base(s),
             (Some(dot), _) => s.version.dot == dot,
             (None, Precondition::None) => true,
             // A fenced write leaves conflicts alone.
-            (None, Precondition::Head(dot)) => s.version.dot == dot || s.version.is_tombstone(),
+            (None, Precondition::Head(_)) => ends_with_base(s) || s.version.is_tombstone(),
             (None, Precondition::Absent) => s.version.is_tombstone(),
         });
         if op.is_fenced() {
+            superseded.sort_by_key(|s| !is_base(s));
             superseded.truncate(MAX_CONTEXT);
         }
         let mut greatest = superseded.iter().map(|s| s.version.depth()).max().unwrap_or(0);

@@ -214,7 +214,7 @@ pub enum Reply {
 pub struct ListedName {
     pub head: Version,
     /// Whether it has further live versions.
-    pub has_conflicts: bool,
+    pub has_other_versions: bool,
 }
 
 impl Reply {

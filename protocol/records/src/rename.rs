@@ -5,9 +5,9 @@ use kepler_catalog::command::Precondition;
 use kepler_catalog::relocation::{Refusal, Relocation};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
-use kepler_types::version::Dot;
+use kepler_types::version::{Dot, Version, count_conflicts, head};
 
-use crate::procedure::{Call, ErrorKind, Failure, Procedure, Stop};
+use crate::procedure::{Call, Calls, ErrorKind, Failure, Procedure, Stop};
 
 /// How often a move reads its source before it gives up on one that keeps changing.
 const ATTEMPTS: usize = 5;
@@ -51,6 +51,7 @@ pub fn rename(request: Rename) -> Procedure<Receipt> {
             if !live.is_empty() && version.is_some_and(|dot| live.iter().all(|other| other.dot != dot)) {
                 return Err(Failure::NoSuchFile(from, version.map(Box::new)).into());
             }
+            let live = delete_duplicates(&calls, live).await?;
             let mut relocation =
                 Relocation::new(&live, from == to, durability).map_err(|refusal| match refusal {
                     Refusal::NotFound => Failure::NoSuchFile(from.clone(), None),
@@ -70,6 +71,24 @@ pub fn rename(request: Rename) -> Procedure<Receipt> {
         }
         Err(Failure::KeepsChanging(from).into())
     })
+}
+
+/// Deletes the duplicates of a name's head, because a move ends only one version. Returns the live versions that are left to
+/// move. A name with conflicts stays as it is.
+pub(crate) async fn delete_duplicates(calls: &Calls, live: Vec<Version>) -> Result<Vec<Version>, Stop> {
+    let Some(head) = head_without_conflicts(&live) else { return Ok(live) };
+    for duplicate in live.iter().filter(|version| version.dot != head.dot) {
+        // The condition keeps a duplicate that has become the last version with this content.
+        let precondition = Precondition::Head(head.dot);
+        let name = head.name.clone();
+        calls.conditionally(Call::Delete { name, version: Some(duplicate.dot), precondition }).await?;
+    }
+    Ok(vec![head.clone()])
+}
+
+/// The head of a name, unless it has conflicts.
+pub(crate) fn head_without_conflicts(live: &[Version]) -> Option<&Version> {
+    if count_conflicts(live) == 0 { head(live) } else { None }
 }
 
 #[cfg(test)]

@@ -31,6 +31,9 @@ pub const DEFERRED: u64 = 1 << 61;
 /// The longest content type kept, in bytes.
 pub const MAX_CONTENT_TYPE_BYTES: usize = 255;
 
+/// The attribute that makes a write an S3 version. No client sees it.
+pub const LABEL_ATTRIBUTE: &str = "kepler.version";
+
 /// One log of writes: a node and the random generation it drew at its first upload after a start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Origin {
@@ -177,6 +180,10 @@ impl Content {
     pub fn new(root: ChunkId, size: u64, chunks: u64) -> Self {
         Self { root, size, chunks, content_type: None, attributes: Attributes::default() }
     }
+
+    fn visible_attributes(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.attributes.iter().filter(|(key, _)| *key != LABEL_ATTRIBUTE)
+    }
 }
 
 /// Whether a text can be kept as a [`Content::content_type`].
@@ -309,6 +316,18 @@ impl Version {
     pub fn is_tombstone(&self) -> bool {
         self.content.is_none()
     }
+
+    /// Whether this is another write of `other`'s file, with the same CID, type and attributes.
+    ///
+    /// Records have no duplicates: each of their procedures resolves concurrent versions by itself.
+    pub fn is_duplicate_of(&self, other: &Self) -> bool {
+        let (Some(ours), Some(theirs)) = (&self.content, &other.content) else { return false };
+        self.dot != other.dot
+            && !self.name.is_system()
+            && ours.root == theirs.root
+            && ours.content_type == theirs.content_type
+            && ours.visible_attributes().eq(theirs.visible_attributes())
+    }
 }
 
 /// The rank of a version among concurrent ones. At equal depth the later one wins, so a save that failed does not hide its
@@ -323,6 +342,15 @@ pub struct Stamp {
 /// The version that reads return: the survivor with the greatest stamp that is not a tombstone.
 pub fn head<'a>(survivors: impl IntoIterator<Item = &'a Version>) -> Option<&'a Version> {
     survivors.into_iter().filter(|v| !v.is_tombstone()).max_by_key(|v| v.stamp())
+}
+
+/// The number of conflicts among the survivors of a name: none if all files among them are duplicates, and otherwise all but
+/// the head. Whichever version a user then keeps, they see every one that has to go.
+pub fn count_conflicts<'a>(survivors: impl IntoIterator<Item = &'a Version>) -> usize {
+    let mut live = survivors.into_iter().filter(|version| !version.is_tombstone());
+    let Some(first) = live.next() else { return 0 };
+    let others: Vec<&Version> = live.collect();
+    if others.iter().all(|other| other.is_duplicate_of(first)) { 0 } else { others.len() }
 }
 
 #[cfg(test)]
@@ -360,6 +388,27 @@ mod tests {
             let both = [concurrent("a", of_a.0, of_a.1), concurrent("z", of_z.0, of_z.1)];
             assert_eq!(head(&both).unwrap().dot.origin.node.as_str(), winner, "{why}");
         }
+    }
+
+    #[test]
+    fn versions_conflict_only_if_a_client_can_tell_them_apart() {
+        let with = |node, change: fn(&mut Content)| {
+            let mut version = concurrent(node, 1, 1);
+            change(version.content.as_mut().unwrap());
+            version
+        };
+        let equal = [with("a", |_| ()), with("b", |it| it.attributes.insert(LABEL_ATTRIBUTE, "1").unwrap())];
+        let tombstone = Version { content: None, ..concurrent("c", 1, 1) };
+        assert_eq!(count_conflicts(equal.iter().chain([&tombstone])), 0);
+        for other in [
+            with("c", |it| it.root = ChunkId::LEAST),
+            with("c", |it| it.content_type = Some("text/plain".to_owned())),
+            with("c", |it| it.attributes.insert("mode", "600").unwrap()),
+        ] {
+            assert_eq!(count_conflicts(equal.iter().chain([&other])), 2, "{other:?}");
+        }
+        let records = equal.map(|version| Version { name: Name::system("locks/a").unwrap(), ..version });
+        assert_eq!(count_conflicts(&records), 1);
     }
 
     #[test]

@@ -57,6 +57,7 @@ pub async fn run(client: &Client, output: &Output, Log { name, limit }: Log) -> 
 fn row(version: &HistoryVersion, name: &Name, authors: &Authors) -> [String; 5] {
     let state = match &version.ended {
         None if version.head => "current".to_owned(),
+        None if version.duplicate => "same as current".to_owned(),
         None => "conflict".to_owned(),
         Some(end) => {
             let what = match (end.reason, &end.moved_to) {

@@ -100,12 +100,16 @@ impl<'a> ClusterSource<'a> {
                     if history.more {
                         history = past.of_name(&history.name, select.clone(), None, MAX_CONTEXT).await?;
                     }
-                    let head = history.head().map(|head| head.dot);
+                    let head = history.head().cloned();
+                    let role = |version: &Version| match &head {
+                        Some(head) if version.dot == head.dot => Role::Head,
+                        // Like a past version, it is backed up only if it has a lock.
+                        Some(head) if version.is_duplicate_of(head) => Role::Locked,
+                        _ => Role::Conflict,
+                    };
                     let all =
                         history.live.into_iter().chain(history.past.into_iter().map(|past| past.version));
-                    versions.extend(
-                        all.map(|it| (if Some(it.dot) == head { Role::Head } else { Role::Conflict }, it)),
-                    );
+                    versions.extend(all.map(|version| (role(&version), version)));
                 }
             }
             Page::Bucket(bucket, after) => {

@@ -338,6 +338,7 @@ impl HistoryReader {
         let since =
             written.chain(after.map(|after| after.created_at)).min().filter(|_| !more).unwrap_or_default();
         let earlier = trail.into_iter().flat_map(|trail| trail.history(since)).cloned();
+        let current = live.iter().find(|version| Some(version.dot) == head).cloned();
         let live = live.into_iter().map(|version| PastVersion { version, ends: Vec::new() });
         let others = live.chain(earlier).filter(|record| {
             Some(record.position()) > oldest && after.is_none_or(|after| record.position() < after)
@@ -350,7 +351,9 @@ impl HistoryReader {
         let next = records.last().filter(|_| more).map(|last| last.position().to_string());
         let versions = records.into_iter().filter_map(|record| {
             let is_head = Some(record.dot()) == head;
-            describe(record, is_head)
+            let duplicate = record.ends.is_empty()
+                && current.as_ref().is_some_and(|current| record.version.is_duplicate_of(current));
+            Some(api::HistoryVersion { duplicate, ..describe(record, is_head)? })
         });
         Ok(api::Versions { name: name.clone(), versions: versions.collect(), next })
     }
@@ -496,8 +499,8 @@ impl HistoryReader {
         let (page, doubts) =
             self.list_stored(ListQuery { prefix: former.stored.clone(), after, ..query }, moment).await?;
         let present = |name: &Name| former.to_present(name.as_str())?.parse::<Name>().ok();
-        let renamed = |LiveName { head, conflicts }| {
-            Some(LiveName { head: Version { name: present(&head.name)?, ..head }, conflicts })
+        let renamed = |live: LiveName| {
+            Some(LiveName { head: Version { name: present(&live.head.name)?, ..live.head }, ..live })
         };
         let page = Page {
             files: page.files.into_iter().filter_map(renamed).collect(),
@@ -524,7 +527,7 @@ impl HistoryReader {
                 Entry::Name(history) => {
                     let State { version, doubt } = self.select(history, moment).await?;
                     budget -= usize::from(version.is_none());
-                    page.files.extend(version.map(|head| LiveName { head, conflicts: 0 }));
+                    page.files.extend(version.map(|head| LiveName { head, conflicts: 0, versions: 1 }));
                     doubts.extend(doubt.map(|doubt| (history.name.clone(), doubt)));
                 }
                 Entry::Folded(prefix) => {
@@ -732,6 +735,7 @@ pub fn describe(record: PastVersion, head: bool) -> Option<api::HistoryVersion> 
         created_at,
         by,
         head,
+        duplicate: false,
         ended,
     })
 }

@@ -145,7 +145,7 @@ impl Procedures {
             Call::List { prefix, after, limit } => {
                 let page = self.store.catalog().list(prefix, None, after, limit).await?;
                 let listed =
-                    |live: LiveName| ListedName { head: live.head, has_conflicts: live.conflicts > 0 };
+                    |live: LiveName| ListedName { head: live.head, has_other_versions: live.versions > 1 };
                 Reply::Page(page.files.into_iter().map(listed).collect(), page.next)
             }
             Call::Read(name) => Reply::Versions(self.names.survivors(&name).await?),

@@ -183,11 +183,12 @@ mod tests {
             while cursor.is_some() {
                 let page = read(&db, cursor).unwrap();
                 for FeedChange { name, head, conflicts, .. } in page.changes {
-                    names.insert(name, head.map(|head| queries::LiveName { head, conflicts }));
+                    names.insert(name, head.map(|head| (head, conflicts)));
                 }
                 cursor = page.more.then_some(page.cursor);
             }
             let listing = queries::list(&db, "", None, None, 1000).unwrap().files;
+            let listing: Vec<_> = listing.into_iter().map(|live| (live.head, live.conflicts)).collect();
             assert_eq!(names.into_values().flatten().collect::<Vec<_>>(), listing, "seed {seed}");
         }
     }

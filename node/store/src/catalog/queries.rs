@@ -11,7 +11,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::name;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Dot, Version, head};
+use kepler_types::version::{Dot, Version, count_conflicts, head};
 use rusqlite::{Connection, params};
 
 use super::{origins, survivor_of, survivors};
@@ -26,8 +26,10 @@ const LINES_BYTES: usize = 512 << 10;
 pub struct LiveName {
     /// What a read of the name returns.
     pub head: Version,
-    /// Surviving versions beside the head that are not tombstones.
+    /// See [`count_conflicts`].
     pub conflicts: usize,
+    /// The surviving versions that are not tombstones: the head, and its conflicts or duplicates.
+    pub versions: usize,
 }
 
 /// A page of names, by default of live ones.
@@ -313,7 +315,7 @@ pub(super) fn successor(prefix: &str) -> Option<String> {
 
 pub(super) fn listed(versions: &mut Vec<Version>) -> Option<LiveName> {
     let head = head(versions.iter())?.clone();
-    let conflicts = versions.len() - 1;
+    let live = LiveName { head, conflicts: count_conflicts(versions.iter()), versions: versions.len() };
     versions.clear();
-    Some(LiveName { head, conflicts })
+    Some(live)
 }

@@ -85,7 +85,7 @@ async fn ten_thousand_names_are_listed_in_pages_with_and_without_folding() {
 async fn the_head_is_listed_with_the_number_of_its_conflicts() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let all = [
+    let mut all = [
         survivor("both", 1, 3, true),
         survivor("both", 2, 5, true),
         survivor("both", 3, 4, true),
@@ -93,6 +93,7 @@ async fn the_head_is_listed_with_the_number_of_its_conflicts() {
         survivor("dead", 5, 1, false),
         survivor("one", 6, 1, true),
     ];
+    all[0].version.content.as_mut().unwrap().root = chunk("other").id();
     keep(&store, all.to_vec()).await;
     let page = store.catalog().list(String::new(), None, None, 10).await.unwrap();
     let heads: Vec<_> =

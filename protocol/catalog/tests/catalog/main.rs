@@ -6,6 +6,7 @@ mod ageing;
 mod audit;
 mod cluster;
 mod collection;
+mod duplicates;
 mod exchange;
 mod history;
 mod merging;

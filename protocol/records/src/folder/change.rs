@@ -17,6 +17,7 @@ use kepler_types::version::{Version, head};
 use super::{FolderWork, OverwritePolicy};
 use crate::history::object_version::is_copy;
 use crate::procedure::{Call, Calls, ErrorKind, Failure, ListedName, Procedure, Stop};
+use crate::rename::{delete_duplicates, head_without_conflicts};
 
 /// Attempts at a name for which too few replicas answer, and writes to a target that keeps changing.
 const ATTEMPTS: u32 = 3;
@@ -71,9 +72,9 @@ impl Change {
     }
 
     /// The one write that changes a name which is still as it was listed; `None` if the name must be read first.
-    fn without_read(&self, ListedName { head, has_conflicts }: ListedName) -> Option<Call> {
+    fn without_read(&self, ListedName { head, has_other_versions }: ListedName) -> Option<Call> {
         // No replica checks the source of a copy, and a target that may be overwritten is often taken.
-        if has_conflicts || self.copies() || self.work.existing() == OverwritePolicy::Overwrite {
+        if has_other_versions || self.copies() || self.work.existing() == OverwritePolicy::Overwrite {
             return None;
         }
         let Some(folder) = self.work.to() else {
@@ -96,6 +97,11 @@ impl Change {
             return Ok(());
         }
         let to = self.name_in(folder)?;
+        if !self.copies() {
+            live = delete_duplicates(&self.calls, live).await?;
+        } else if let Some(head) = head_without_conflicts(&live) {
+            live = vec![head.clone()];
+        }
         let relocation = Relocation::new(&live, false, Durability::Quorum);
         self.transfer(relocation.map_err(|_| Failure::Conflicted(self.name.clone()))?, to).await
     }
@@ -167,9 +173,10 @@ mod tests {
     use crate::procedure::{Reply, Step};
 
     /// A change with its first call.
-    fn begin(work: &FolderWork, has_conflicts: bool) -> (Procedure<()>, Call) {
+    fn begin(work: &FolderWork, has_other_versions: bool) -> (Procedure<()>, Call) {
         let head = Version { name: name("a/file"), ..version(1, "new") };
-        let mut change = change(Arc::new(work.clone()), Arc::default(), ListedName { head, has_conflicts });
+        let mut change =
+            change(Arc::new(work.clone()), Arc::default(), ListedName { head, has_other_versions });
         let Ok(Step::Call(call)) = change.resume::<Error>(Instant::ZERO, Ok(Reply::Done)) else {
             panic!("no call")
         };
@@ -177,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listed_name_is_read_only_if_it_has_conflicts_or_its_write_fails() {
+    fn a_listed_name_is_read_only_if_it_has_other_versions_or_its_write_fails() {
         let rename = FolderWork::Move { from: name("a/"), to: name("b/"), existing: OverwritePolicy::Keep };
         for work in [rename, FolderWork::Delete(name("a/"))] {
             assert!(matches!(begin(&work, true).1, Call::Read(_)));

@@ -18,13 +18,13 @@ use kepler_types::attributes::{Attributes, InvalidAttribute};
 use kepler_types::file_meta::pinned;
 use kepler_types::record::to_cbor;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Content, Dot, InvalidDot, Version};
+use kepler_types::version::{Content, Dot, InvalidDot, LABEL_ATTRIBUTE, Version};
 use minicbor::{Decode, Encode};
 
 pub use self::chain::{Chain, Ending, Entry, Part, Repair, Write};
 
 /// The attribute that holds a [`Label`].
-pub const ATTRIBUTE: &str = "kepler.version";
+pub const ATTRIBUTE: &str = LABEL_ATTRIBUTE;
 
 /// The versioning state of a bucket in which versioning was ever enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -77,11 +77,12 @@
 					{#each loaded.rows as row (row.version)}
 						{@const { ended } = row}
 						{@const saved = dateTime(row.created_at)}
-						<li class="row wrap" data-version={row.version} data-state={ended ? 'earlier' : row.head ? 'head' : 'conflict'}>
+						<li class="row wrap" data-version={row.version} data-state={ended ? 'earlier' : row.head ? 'head' : row.duplicate ? 'duplicate' : 'conflict'}>
 							<div class="what break">
 								<p class="row">
 									<strong class="number">{saved}</strong>
 									{#if row.head}<span class="badge tone-good"><Icon name="check" size={13} />current</span>
+									{:else if row.duplicate}<span class="badge">same as current</span>
 									{:else if !ended}<span class="badge tone-warn"><Icon name="conflict" size={13} />conflict</span>{/if}
 								</p>
 								<p class="muted">

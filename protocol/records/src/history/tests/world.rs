@@ -257,7 +257,7 @@ impl World {
             ),
             Call::List { prefix, limit, .. } => {
                 let heads = self.heads(&prefix, None).take(limit).cloned();
-                Reply::Page(heads.map(|head| ListedName { head, has_conflicts: false }).collect(), None)
+                Reply::Page(heads.map(|head| ListedName { head, has_other_versions: false }).collect(), None)
             }
             Call::Scan { prefix, suffix, after, .. } => {
                 let heads: Vec<&Version> = self.heads(&prefix, after.as_deref()).take(PAGE).collect();

@@ -190,8 +190,8 @@ impl<P: Process> Run<P> {
         }
         names.values().for_each(|survivors| self.procedures.folders.note_conflicts(survivors));
         let listed = |survivors: &Vec<Version>| {
-            let has_conflicts = survivors.iter().filter(|version| !version.is_tombstone()).count() > 1;
-            Some(ListedName { head: self.described(head(survivors)?), has_conflicts })
+            let has_other_versions = survivors.iter().filter(|version| !version.is_tombstone()).count() > 1;
+            Some(ListedName { head: self.described(head(survivors)?), has_other_versions })
         };
         let mut heads: Vec<ListedName> = names.values().filter_map(listed).collect();
         // Short pages make the few files of a simulated folder span several.
