@@ -411,6 +411,10 @@ In /etc/fstab:
         /// pipe, print one JSON line per second.
         #[arg(long)]
         watch: bool,
+        /// Give up after this time, such as 10m, with the exit code of the last state. Until then, also wait for a node
+        /// that does not answer yet.
+        #[arg(long, requires = "watch", value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
+        timeout: Option<std::time::Duration>,
     },
     /// Show each member's background tasks, with their last success and last error.
     ///
@@ -506,6 +510,7 @@ In /etc/fstab:
     /// Generates the secrets, writes them and the settings to kepler.env, starts the node and logs you in. With
     /// the package, run it as root; systemd then keeps the node running. Use a machine that all others can
     /// reach. On a machine that is already set up, it only applies the flags and restarts the node if needed.
+    /// With --json, `changed` says whether it changed a setting or started the node.
     #[command(after_help = "Examples:
   sudo kepler init
   sudo kepler init --address home.example.org     the router forwards TCP 5000 and UDP 4000
@@ -544,6 +549,8 @@ In /etc/fstab:
   kepler start --user     a node of your own")]
     Start(Scope),
     /// Stop this machine's node; it stays a member.
+    ///
+    /// Warns if files become unavailable without it, and stops it anyway.
     #[command(after_help = "Examples:
   sudo kepler stop       the node of the package
   kepler stop --user     a node of your own")]

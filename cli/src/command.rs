@@ -90,7 +90,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         #[cfg(target_os = "linux")]
         Command::Start(scope) => return setup::start(output, scope),
         #[cfg(target_os = "linux")]
-        Command::Stop(scope) => return setup::stop(output, scope),
+        Command::Stop(scope) => return setup::stop(output, scope, given).await,
         #[cfg(target_os = "linux")]
         Command::Reset(flags) => return setup::reset::run(output, flags).await,
         #[cfg(target_os = "linux")]
@@ -239,8 +239,8 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
             operate::discard(&client, output, version).await
         }
         Command::Locate { name, if_down } => locate::run(&client, output, &name, if_down).await,
-        Command::Health { watch: false } => health::run(&client, output).await,
-        Command::Health { watch: true } => health::watch(&client, output).await,
+        Command::Health { watch: false, .. } => health::run(&client, output).await,
+        Command::Health { watch: true, timeout } => health::watch(&client, output, timeout).await,
         Command::Tasks => tasks::run(&client, output).await,
         Command::Disk(command) => disk::run(&client, output, command).await,
         Command::Backup(command) => backup::run(&client, output, command).await,

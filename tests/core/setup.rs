@@ -1,6 +1,7 @@
 //! `kepler init`, `invite` and `join`, as an ordinary user types them. `tests/scenarios/packaging/deb.sh` does the same with the package.
 
 mod life;
+mod unattended;
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -56,7 +57,10 @@ fn init_founds_once_and_never_loses_secrets_or_data() -> Result<()> {
     fs::write(machine.settings_file(), settings.replace(&format!("CLUSTER_ID={id}\n"), ""))?;
     ensure!(machine.json(&["stop"])?["stopped"] == true);
     let again = machine.json(&["init"])?;
-    ensure!(again["membership"] == "unchanged" && again["setup_url"].is_null(), "{again}");
+    ensure!(
+        again["membership"] == "unchanged" && again["changed"] == true && again["setup_url"].is_null(),
+        "{again}"
+    );
     machine.fails(2, "cannot change", &["init", "--name", "other"])?;
     machine.fails(2, "move the folder", &["init", "--data-dir", "elsewhere"])?;
     machine.fails(1, "previous settings", &["init", "--set", "BIND_ADDR=192.0.2.7"])?;

@@ -218,13 +218,16 @@ impl Draft {
     }
 
     /// Saves the settings and runs the node with them. A running node that fails with them gets its old ones back.
+    /// Returns whether it changed a setting or started the node.
     ///
     /// # Errors
     /// The disk fails, or the node does not start.
-    pub fn apply(&mut self) -> Result<()> {
+    pub fn apply(&mut self) -> Result<bool> {
         let service = &self.service;
         let file = self.service.settings_file();
-        let restarts = (self.settings != self.saved || self.has_new_disk) && service.is_running();
+        let has_changes = self.settings != self.saved || self.has_new_disk;
+        let was_running = service.is_running();
+        let restarts = has_changes && was_running;
         if restarts {
             service.stop()?;
         }
@@ -232,16 +235,17 @@ impl Draft {
             self.settings.save(&file)?;
         }
         let started = service.start(&self.settings);
-        if restarts && started.is_err() {
+        if restarts && let Err(error) = started {
             self.saved.save(&file)?;
             service.stop()?;
             service.start(&self.saved)?;
-            return started
+            return Err(error)
                 .context("the node runs with its previous settings again, because the new ones failed");
         }
         started?;
         self.saved = self.settings.clone();
-        service.enable()
+        service.enable()?;
+        Ok(has_changes || !was_running)
     }
 }
 

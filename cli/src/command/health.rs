@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use indicatif::HumanDuration;
 use kepler_protocol::api::endpoint::{GetHealth, GetStatus, GetSummary};
 use kepler_protocol::api::{Cluster, Health, HealthStatus, NodeHealth, SettingsSource, Summary};
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::output::{Output, is_terminal, size, table, visible};
 
 /// How often the cluster is asked while it is watched.
@@ -25,16 +25,46 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
     }
 }
 
-/// Follows the cluster until it is ok. The node that is asked may be away for a while, such as for a restart, once it has
-/// answered.
-pub async fn watch(client: &Client, output: &Output) -> Result<()> {
+/// Follows the cluster until it is ok, or until the timeout.
+pub async fn watch(client: &Client, output: &Output, timeout: Option<Duration>) -> Result<()> {
+    let mut last = Err(anyhow!("no node has answered"));
+    let Some(timeout) = timeout else { return follow(client, output, false, &mut last).await };
+    if let Ok(ended) = tokio::time::timeout(timeout, follow(client, output, true, &mut last)).await {
+        return ended;
+    }
+    let late = format!("the cluster is not ok after {}", HumanDuration(timeout));
+    match last {
+        Ok(health) => {
+            let reason = health.reasons.first().map(|reason| format!(": {reason}")).unwrap_or_default();
+            let why = format!("{late}: {}{reason}", spoken(health.status));
+            Err(match health.status {
+                HealthStatus::Unavailable => Failure::Unavailable(why).into(),
+                _ => anyhow!(why),
+            })
+        }
+        Err(error) => Err(Failure::Unavailable(format!("{late}: {error:#}")).into()),
+    }
+}
+
+/// Asks until the cluster is ok, and keeps the latest answer in `last`. The node that is asked may be away for a while, such as
+/// for a restart, once it has answered. With a timeout, it may be away until then.
+async fn follow(
+    client: &Client,
+    output: &Output,
+    has_timeout: bool,
+    last: &mut Result<Health>,
+) -> Result<()> {
     let bar = output.counter("chunks");
     let mut most = 0;
     let mut answered = None::<Instant>;
     loop {
         let health = match fetch_health(client).await {
-            Err(error) if answered.is_some_and(|at| at.elapsed() < AWAY) => {
+            Err(error)
+                if answered.is_some_and(|at| at.elapsed() < AWAY)
+                    || has_timeout && Cause::of(&error) == Cause::Unavailable =>
+            {
                 bar.set_message(visible(&format!("waiting for a response: {error:#}")));
+                *last = Err(error);
                 tokio::time::sleep(WATCH_EVERY).await;
                 continue;
             }
@@ -52,6 +82,7 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
         if bar.is_hidden() {
             output.stream(&health, text)?;
         }
+        *last = Ok(health);
         tokio::time::sleep(WATCH_EVERY).await;
     }
 }

@@ -6,6 +6,7 @@ pub mod lock_out;
 mod rejoin;
 pub mod reset;
 pub mod run;
+mod stop_warning;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::net::{IpAddr, UdpSocket};
@@ -56,7 +57,7 @@ pub async fn init(
             !https,
             Failure::Usage("--https needs a DNS name in --address, not an IP address".to_owned())
         );
-        return found(output, flags, given).await.map(drop);
+        return found(output, flags, None, given).await.map(drop);
     };
     let offer = format!(
         "To reach your files at https://{name}, forward TCP port 443 to the web UI's port (3000 by default)"
@@ -66,7 +67,7 @@ pub async fn init(
             .await?;
     }
     if !https {
-        found(output, flags, given).await?;
+        found(output, flags, None, given).await?;
         output.note(&format!("{offer}, and run `{init} --address {name} --https`."));
         return Ok(());
     }
@@ -75,16 +76,21 @@ pub async fn init(
         let has_ipv6 = UdpSocket::bind("[::]:0").is_ok();
         flags.set.push(("HTTP_BIND_ADDR".to_owned(), if has_ipv6 { "::" } else { "0.0.0.0" }.to_owned()));
     }
-    super::https::enable(&found(output, flags, given).await?, output, &request).await
+    super::https::enable(&found(output, flags, Some(&request.name), given).await?, output, &request).await
 }
 
 /// Founds a cluster on this machine. If it has one, applies the flags and makes sure that its node runs.
-async fn found(output: &Output, flags: Setup, given: LoginOptions) -> Result<Client> {
+async fn found(
+    output: &Output,
+    flags: Setup,
+    https_name: Option<&str>,
+    given: LoginOptions,
+) -> Result<Client> {
     let mut draft = Draft::open(&flags)?;
     if !draft.is_new() {
         refuse_if_left(&draft.service, &draft.settings)?;
         draft.check(&flags)?;
-        return finish(output, draft, Outcome::Unchanged, given).await;
+        return finish(output, draft, Outcome::Unchanged, https_name, given).await;
     }
     let data_dir = draft.data_dir();
     if holds_node(&data_dir) {
@@ -105,7 +111,7 @@ async fn found(output: &Output, flags: Setup, given: LoginOptions) -> Result<Cli
     if draft.settings.get("API_TOKEN_FILE").is_none() {
         draft.settings.set_default("API_TOKEN", &hex::encode(random::<24>()?))?;
     }
-    finish(output, draft, Outcome::Founded, given).await
+    finish(output, draft, Outcome::Founded, https_name, given).await
 }
 
 /// Joins the invitation's cluster. If this machine is in it already, renews its secrets, applies the flags and makes sure
@@ -126,7 +132,7 @@ pub async fn join(
         draft.check(&flags)?;
         let request = join_request(&invitation, &draft.service.claim_file(), draft.name()?)?;
         let outcome = rejoin::renew_secrets(output, &invitation, request, &mut draft.settings)?;
-        return finish(output, draft, outcome, given).await.map(drop);
+        return finish(output, draft, outcome, None, given).await.map(drop);
     }
     let is_chosen = draft.settings.get("NODE_ID").is_some();
     if !returns {
@@ -152,7 +158,7 @@ pub async fn join(
         let left = data_dir.join(LEFT_FILE);
         std::fs::remove_file(&left).with_context(|| format!("remove {}", left.display()))?;
     }
-    finish(output, draft, Outcome::Joined, given).await.map(drop)
+    finish(output, draft, Outcome::Joined, None, given).await.map(drop)
 }
 
 /// Sets what a new member gets from its cluster.
@@ -308,9 +314,12 @@ pub fn start(output: &Output, scope: Scope) -> Result<()> {
 }
 
 /// Stops it. It stays a member.
-pub fn stop(output: &Output, scope: Scope) -> Result<()> {
-    let (service, _) = existing(scope)?;
+pub async fn stop(output: &Output, scope: Scope, given: LoginOptions) -> Result<()> {
+    let (service, settings) = existing(scope)?;
     let was_running = service.is_running();
+    if was_running {
+        stop_warning::warn(output, &settings, given).await;
+    }
     service.stop()?;
     let text = if was_running { "stopped the node" } else { "the node was not running" };
     output.print(&json!({ "stopped": was_running }), |_| text.to_owned())

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::users::User;
 use kepler_protocol::api::endpoint::{
-    CreateSetupCode, GetAddress, GetCluster, GetLogin, GetStatus, IssueLoginCertificate,
+    CreateSetupCode, GetAddress, GetCluster, GetHttps, GetLogin, GetStatus, IssueLoginCertificate,
 };
 use kepler_protocol::api::{Cluster, MemberInfo, Status, setup_link};
 use kepler_protocol::identity::ClusterId;
@@ -39,6 +39,8 @@ pub enum Outcome {
 #[derive(Serialize)]
 struct Report {
     membership: Outcome,
+    /// Whether this run has changed a setting, or started the node.
+    changed: bool,
     cluster_id: ClusterId,
     node: String,
     members: usize,
@@ -54,15 +56,18 @@ struct Report {
 }
 
 /// Saves the draft and brings its node into service. Returns a client of that node.
+///
+/// `https_name` is the name for which the caller turns https on afterwards.
 pub async fn finish(
     output: &Output,
     mut draft: Draft,
     outcome: Outcome,
+    https_name: Option<&str>,
     given: LoginOptions,
 ) -> Result<Client> {
     let login = local_login(&draft.settings, given)?;
     super::warn_of_mistakes(&draft.service, &draft.settings);
-    draft.apply()?;
+    let mut changed = draft.apply()?;
     // The settings have the secrets now. A claim that stays behind is harmless.
     let _ = std::fs::remove_file(draft.service.claim_file());
     // Before the wait, so that `kepler health` works if the node does not become ready.
@@ -75,6 +80,11 @@ pub async fn finish(
         // Only now that the data directory holds the cluster: a node with this setting never founds one.
         draft.settings.set("CLUSTER_ID", &cluster_id.to_string())?;
         draft.settings.save(&draft.service.settings_file())?;
+        changed = true;
+    }
+    if let Some(name) = https_name {
+        let present = client.call(GetHttps).send().await?.name;
+        changed |= !present.is_some_and(|present| present.eq_ignore_ascii_case(name));
     }
     if login.url.starts_with("http:")
         && let Err(error) = pin_login(&client).await
@@ -90,6 +100,7 @@ pub async fn finish(
     let setup_url = if shows_link { first_run_link(output, &client, &web.url).await } else { None };
     let report = Report {
         membership: outcome,
+        changed,
         cluster_id,
         node: me.id.to_string(),
         members: roster.members.len(),
