@@ -8,7 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
-          description: "The node is down or unreachable, or it rejects the token. Run systemctl status kepler-node there."
+          description: "The node is down or unreachable, or it rejects the key. Run systemctl status kepler-node there."
 
       - alert: KeplerNodeNotReady
         expr: kepler_ready == 0

@@ -139,7 +139,9 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         Ok(None) => {
             head.extensions.insert(Span::current());
             head.extensions.insert(granted);
-            answer_s3(gateway, head, body).await
+            let mut response = answer_s3(gateway, head, body).await;
+            response.extensions_mut().get_or_insert(s3::OperationName("s3"));
+            response
         }
         Ok(Some(_)) if dav::is_discovery(&head) => dav::discovery(),
         Ok(Some(caller)) => {

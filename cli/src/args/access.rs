@@ -18,9 +18,12 @@ pub enum Key {
     #[command(after_help = "Examples:
   kepler key create --name phone --read photos/ --add inbox/ --expires 90d
   kepler key create --name backup --read backup/ --write backup/
+  kepler key create --name prometheus --metrics   as an admin: only the metrics
   kepler key create --id wiki --secret-file wiki.secret --admin wiki/     as an admin
   kepler key create --public --read www/          as an admin: readable without a secret")]
-    #[command(override_usage = "kepler key create [OPTIONS] <--read|--write|--add|--admin> <FOLDER/>")]
+    #[command(
+        override_usage = "kepler key create [OPTIONS] <--read|--write|--add|--admin> <FOLDER/>\n       kepler key create [OPTIONS] --metrics"
+    )]
     Create(Create),
     /// List keys and links with their permissions, expiry and last use.
     List,
@@ -53,7 +56,7 @@ pub enum Key {
 }
 
 #[derive(ClapArgs, Debug)]
-#[command(group = ArgGroup::new("rights").required(true).multiple(true).args(["read", "write", "add", "admin"]))]
+#[command(group = ArgGroup::new("rights").required(true).multiple(true).args(["read", "write", "add", "admin", "metrics"]))]
 pub struct Create {
     /// A label, such as the device that uses the key.
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -73,6 +76,9 @@ pub struct Create {
     /// All permissions, including creating and revoking keys.
     #[arg(long, value_name = "FOLDER/", value_parser = parse_on)]
     admin: Vec<String>,
+    /// Permission to read all metrics, and nothing else.
+    #[arg(long, conflicts_with_all = ["read", "write", "add", "share", "admin", "public", "id"])]
+    pub metrics: bool,
     /// When it ends, such as 90d or 12h from now; without this, when it is revoked.
     #[arg(long, value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub expires: Option<Duration>,

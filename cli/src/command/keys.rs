@@ -33,6 +33,9 @@ use crate::args::{Create, Share};
 /// The most bytes that are read as a password. The node refuses far fewer.
 const MAX_PASSWORD_BYTES: u64 = 4096;
 
+/// What a key for metrics may do.
+const METRICS: &str = "read the metrics";
+
 /// Makes a key, and shows its secret this once.
 pub async fn create(client: &Client, output: &Output, create: Create) -> Result<()> {
     let kind = if create.public { KeyKind::Public } else { KeyKind::Key };
@@ -48,7 +51,8 @@ pub async fn create(client: &Client, output: &Output, create: Create) -> Result<
         );
         return output.print(&key, |key| format!("{for_s3}\n{}", told(key)));
     }
-    let new = NewKey { name: create.name, kind, grants, expires_in_secs, password: None };
+    let new =
+        NewKey { name: create.name, kind, grants, expires_in_secs, password: None, metrics: create.metrics };
     let key = client.call_with(CreateKey::default(), &new).send().await?;
     output.print(&key, told)
 }
@@ -69,9 +73,14 @@ fn read_secret_key(file: &Path) -> Result<ChosenSecret> {
 fn told(key: &CreatedKey) -> String {
     let mut lines = vec![format!("id      {}", key.id)];
     lines.extend(key.secret.as_ref().map(|secret| format!("secret  {secret}")));
-    lines.push(format!("may     {}", rights(&key.grants)));
+    // `kepler key create` makes no other key without grants.
+    let is_for_metrics = key.grants.is_empty();
+    lines.push(format!("may     {}", if is_for_metrics { METRICS.to_owned() } else { rights(&key.grants) }));
     lines.extend(key.expires.map(|end| format!("until   {end}")));
     lines.push(match &key.secret {
+        Some(secret) if is_for_metrics => {
+            format!("The secret is shown only once. Give Prometheus the bearer token {}.{secret}", key.id)
+        }
         Some(secret) => format!(
             "The secret is shown only once. Use KEPLER_TOKEN={}.{secret} in scripts, or `kepler \
              login`.",
@@ -117,6 +126,7 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
         if key.name.is_empty() { "-".to_owned() } else { key.name.clone() },
         match (key.selected, &key.grants[..]) {
             (Some(items), [folder]) => format!("read {items} selected in /{}", folder.on),
+            _ if key.metrics => METRICS.to_owned(),
             _ => rights(&key.grants),
         },
         until,
@@ -196,7 +206,14 @@ async fn create_link(client: &Client, share: &Share, expires_in_secs: Option<u64
     if let [on] = &names[..] {
         let right = if share.upload { Right::Add } else { Right::Read };
         let grants = vec![Grant { right, on: on.clone() }];
-        let new = NewKey { name: String::new(), kind: KeyKind::Link, grants, expires_in_secs, password };
+        let new = NewKey {
+            name: String::new(),
+            kind: KeyKind::Link,
+            grants,
+            expires_in_secs,
+            password,
+            metrics: false,
+        };
         return client.call_with(CreateKey::default(), &new).send().await;
     }
     let folder = common_parent(&names).to_owned();

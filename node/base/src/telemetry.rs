@@ -42,6 +42,9 @@ impl Metrics {
     /// All families at zero.
     pub fn new() -> Self {
         let mut registry = Registry::with_prefix("kepler");
+        let build: Family<[(&str, &str); 1], Gauge> =
+            zero(&mut registry, "build_info", "1, with the version of this node");
+        build.get_or_create(&[("version", kepler_build_info::VERSION)]).set(1);
         Self {
             http: HttpMetrics::new(&mut registry),
             queue: QueueMetrics::new(&mut registry),
@@ -92,7 +95,7 @@ fn seconds() -> Histogram {
 pub struct RequestLabels {
     /// `GET`, `PUT` …, or `OTHER`.
     pub method: &'static str,
-    /// The route's pattern.
+    /// The route's pattern, or the name of an S3 operation.
     pub route: &'static str,
     /// `2xx` to `5xx`.
     pub status: &'static str,

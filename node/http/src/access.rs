@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kepler_api::endpoint::{
     Arguments, Audience, CancelSignIn, CreateArchiveLink, CreateLink, CreateSignIn, Endpoint as _,
-    FindApprovals, GetArchive, GetFile, GetThumbnail, RevokeKey, VerifyChunks,
+    FindApprovals, GetArchive, GetFile, GetMetrics, GetThumbnail, RevokeKey, VerifyChunks,
 };
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Anonymous, ApiTokens, ClusterKey};
@@ -147,7 +147,7 @@ pub async fn identify(
     let caller = match presented {
         PresentedCredentials::Token => Caller::root(),
         PresentedCredentials::Open(caller) => caller,
-        PresentedCredentials::Key(id, secret) => by_key(authenticator, &id, &secret).await?,
+        PresentedCredentials::Key(id, secret) => by_key(authenticator, &id, &secret, resource).await?,
         PresentedCredentials::Ticket(id, subject) => authenticator
             .caller(&id)
             .await?
@@ -192,8 +192,13 @@ pub fn admit_s3(head: &Parts, arrival: Arrival, control: &AccessControl) -> Resu
 /// The key's caller, if the secret is right.
 ///
 /// # Errors
-/// 401 if not, or if it was revoked or has ended.
-async fn by_key(authenticator: &Authenticator, id: &KeyId, secret: &str) -> Result<Caller, Failure> {
+/// 401 if not, or if it was revoked or has ended. 403 for a key for metrics that asks for another resource.
+async fn by_key(
+    authenticator: &Authenticator,
+    id: &KeyId,
+    secret: &str,
+    resource: Option<Resource>,
+) -> Result<Caller, Failure> {
     // The key is looked up only after the secret is verified, because the lookup may ask a majority.
     let proved = authenticator.secret(id).await?.is_some_and(|known| is_same(&known, secret));
     if !proved && authenticator.needs_password(id, secret).await? {
@@ -202,6 +207,12 @@ async fn by_key(authenticator: &Authenticator, id: &KeyId, secret: &str) -> Resu
     }
     if proved && let Some(caller) = authenticator.caller(id).await? {
         return Ok(caller);
+    }
+    if proved && authenticator.reads_metrics(id).await? {
+        if !resource.is_some_and(Resource::is::<GetMetrics>) {
+            return Err(Failure::forbidden("this key may only read /metrics"));
+        }
+        return Ok(Caller { id: CallerId::Key(id.clone()), grants: Vec::new(), knows_cluster: true });
     }
     if id.kind() == KeyKind::Link {
         return Err(invalid(

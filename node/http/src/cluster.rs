@@ -16,7 +16,7 @@ use kepler_api::endpoint::{
 };
 use kepler_api::{Event, Lagged};
 use kepler_service::EventStream;
-use kepler_types::access::{Caller, Right};
+use kepler_types::access::Caller;
 use kepler_types::node_id::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::MissedTickBehavior;
@@ -53,14 +53,17 @@ pub(crate) async fn status(call: Call, _: GetStatus) -> Result<api::NodeStatus, 
 }
 
 pub(crate) async fn metrics(call: Call, _: GetMetrics) -> Result<Response, Failure> {
-    let mut all = call.shared.metrics.encode();
-    if !call.caller.may_all(Right::Read, "") {
+    let all = call.shared.metrics.encode();
+    let shown = match call.services.cluster_metrics().await? {
+        Some(of_cluster) => of_cluster + &all,
         // The other metrics count stored data, which reveals whether bytes that the caller uploads were already stored.
-        let is_traffic =
-            |line: &&str| line.contains("kepler_http_") && !line.contains("bytes") || *line == "# EOF";
-        all = all.lines().filter(is_traffic).flat_map(|line| [line, "\n"]).collect();
-    }
-    Ok(text("application/openmetrics-text; version=1.0.0; charset=utf-8", all))
+        None => {
+            let is_traffic =
+                |line: &&str| line.contains("kepler_http_") && !line.contains("bytes") || *line == "# EOF";
+            all.lines().filter(is_traffic).flat_map(|line| [line, "\n"]).collect()
+        }
+    };
+    Ok(text("application/openmetrics-text; version=1.0.0; charset=utf-8", shown))
 }
 
 pub(crate) async fn address(call: Call, _: GetAddress) -> Result<api::AddressInfo, Failure> {

@@ -104,6 +104,10 @@ pub async fn invalid_request(detail: &str) -> Response {
     answer::finish(refusal.into(), &RequestId::new()).await
 }
 
+/// In the extensions of a response, the operation that it answers. A request that is refused before that is known has none.
+#[derive(Clone, Copy)]
+pub struct OperationName(pub &'static str);
+
 pub struct Door {
     doorkeeper: Arc<Doorkeeper>,
     verifier: Verifier,
@@ -155,8 +159,13 @@ impl Door {
         // At this level the id appears in every line that is logged for the request.
         let span = tracing::error_span!("s3", request_id = %id);
         let answered = async move {
-            let answer = self.handle(head, payload).await.unwrap_or_else(Into::into);
-            answer::finish(answer, &id).await
+            let mut name = None;
+            let answer = self.handle(head, payload, &mut name).await.unwrap_or_else(Into::into);
+            let mut response = answer::finish(answer, &id).await;
+            if let Some(name) = name {
+                response.extensions_mut().insert(OperationName(name));
+            }
+            response
         };
         Box::pin(answered.instrument(span))
     }
@@ -180,15 +189,23 @@ impl Door {
         response
     }
 
-    async fn handle(&self, mut head: Parts, payload: Payload) -> Result<HttpResponse, Refusal> {
+    /// Sets `name` to that of the request's operation, also if it then fails.
+    async fn handle(
+        &self,
+        mut head: Parts,
+        payload: Payload,
+        name: &mut Option<&'static str>,
+    ) -> Result<HttpResponse, Refusal> {
         let target = self.hosts.target(&head)?;
         let mut query = Query::parse(head.uri.query());
         if signature::is_form(&head) && !is_signed(&head) {
+            *name = Some("PostObject");
             return Ok(form::post(&self.doorkeeper, &target, head, &query, payload).await?);
         }
         let (signer, payload) = self.verifier.verify(&mut head, &mut query, &target, payload).await?;
         let operation = Operation::find(&head.method, &target, &query, &head.headers)
             .map_err(|error| target.explain(error))?;
+        *name = Some(operation.name);
         // A document is held in memory, and an upload in parts takes up space unseen.
         let needs_signature = match operation.body {
             BodyKind::Xml(..) | BodyKind::Policy => true,

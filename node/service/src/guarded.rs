@@ -679,6 +679,16 @@ impl GuardedServices {
         Ok(status)
     }
 
+    /// The metrics of health and quotas, as text; `None` unless the caller may read all metrics.
+    pub async fn cluster_metrics(&self) -> Result<Option<String>, ReadError> {
+        let reads_all = match self.caller.id.key() {
+            _ if self.caller.may_all(Right::Read, "") => true,
+            Some(id) => self.services.keys.authenticator.reads_metrics(id).await?,
+            None => false,
+        };
+        Ok(if reads_all { Some(self.services.cluster_metrics.encode().await) } else { None })
+    }
+
     /// Whether this node is admitted and up to date, or what it is waiting for.
     pub fn readiness(&self) -> Result<(), String> {
         self.services.cluster.readiness()?;

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `summary`, `after_reset` | the facts behind the owner's summary |
+//! | `metrics` | health and quotas for Prometheus |
 //! | `checks` | the facts behind the list of problems |
 //! | `failed_reads` | the reads that failed while health was gathered |
 
@@ -12,4 +13,5 @@ pub(crate) mod alerts;
 mod checks;
 mod failed_reads;
 pub(crate) mod health_watch;
+pub(crate) mod metrics;
 mod summary;

@@ -17,6 +17,7 @@ use crate::backups::Backups;
 use crate::browsing::thumbnails::{Prerenderer, remote};
 use crate::health::alerts::Alerts;
 use crate::health::health_watch::HealthWatch;
+use crate::health::metrics::ClusterMetrics;
 use crate::{Config, Limits, browsing, cluster, files, history, people, storage};
 
 /// The parts of all subjects. The public ones have methods for the node itself. Clients use [`GuardedServices`](crate::GuardedServices).
@@ -63,6 +64,7 @@ pub struct Services {
     pub(crate) backups: Arc<Backups>,
     /// Status, health and membership.
     pub cluster: Arc<cluster::Cluster>,
+    pub(crate) cluster_metrics: ClusterMetrics,
     /// Invitations for new machines.
     pub invitations: Arc<cluster::invitations::Invitations>,
     /// This node's part in a lock-out.
@@ -140,6 +142,7 @@ impl Services {
             sweeper: history.sweeper,
             mass_deletions: history.mass_deletions,
             backups,
+            cluster_metrics: ClusterMetrics::new(cluster.cluster.clone(), handles.store.clone()),
             cluster: cluster.cluster,
             invitations: cluster.invitations,
             lock_out_rounds: cluster.lock_out_rounds,

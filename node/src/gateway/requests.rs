@@ -16,6 +16,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use kepler_base::telemetry::{HttpMetrics, RequestLabels, RouteLabels};
 use kepler_http::routes::Resource;
+use kepler_s3::OperationName;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio_util::sync::CancellationToken;
@@ -140,6 +141,9 @@ impl MeasuredRequest {
     /// Counts the answer and goes on counting while its body is sent.
     pub fn answered<B>(mut self, response: Response<B>) -> Response<CountingBody<B>> {
         self.content &= response.status().is_success();
+        if let Some(OperationName(name)) = response.extensions().get() {
+            self.route = name;
+        }
         let status = class(response.status());
         let labels = RequestLabels { method: self.method, route: self.route, status };
         self.metrics.requests.get_or_create(&labels).inc();

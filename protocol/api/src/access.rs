@@ -27,6 +27,9 @@ pub struct NewKey {
     /// The password that a link asks for.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub password: Option<String>,
+    /// Whether it reads all of `/metrics` and nothing else. `grants` must then be empty.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub metrics: bool,
 }
 
 /// A key with its secret. Only a link's secret can be shown again.
@@ -93,12 +96,16 @@ pub struct KeyInfo {
     /// The S3 access key that was chosen for it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub access_key: Option<String>,
+    /// Whether it reads all of `/metrics` and nothing else.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub metrics: bool,
 }
 
 impl KeyInfo {
     /// A key that was last used then.
     pub fn new(key: Key, last_used: Option<UnixMillis>) -> Self {
         let is_device = key.is_device();
+        let metrics = key.is_for_metrics();
         let Key { owner, id, name, grants, created_at, expires, made_by, password, .. } = key;
         let has_password = password.is_some();
         let user = owner.map(|owner| owner.name);
@@ -116,6 +123,7 @@ impl KeyInfo {
             is_device,
             selected: None,
             access_key: None,
+            metrics,
         }
     }
 }

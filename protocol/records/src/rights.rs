@@ -3,6 +3,7 @@
 //! Invariants:
 //!
 //! - Rights never exceed what the key was made with, nor those of its user.
+//! - A key for metrics works only while its creator is an admin of everything.
 //! - Taking a fact away never adds a right. A missing creator, user or target ends a credential or narrows it.
 //!
 //! A revoked key has no [`Credential`], and is missing among the creators of other keys.
@@ -14,7 +15,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Owner};
+use kepler_types::access::{Caller, CallerId, Grant, Key, KeyId, KeyKind, Owner, Right};
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
@@ -38,7 +39,7 @@ pub struct Facts {
     pub now: UnixMillis,
     /// The unrevoked keys that led to the credential, beginning with its own creator.
     pub creators: Vec<Key>,
-    /// The credential's user.
+    /// The credential's user. For a key for metrics, which has none, that of its creator.
     pub person: Option<Arc<Person>>,
     /// What the names of a link's targets and items refer to now.
     pub identities: Identities,
@@ -94,6 +95,13 @@ pub fn rights(credential: &Credential, facts: &Facts) -> Result<Rights, Ended> {
 
     let person = facts.person.as_deref();
     let mut grants = permitted(credential, person)?;
+    if matches!(scope, Scope::Metrics)
+        && let Some(creator) = facts.creators.first()
+        && !permitted(&Credential::without_items(creator.clone()), person)?
+            .contains(&Grant { right: Right::Admin, on: String::new() })
+    {
+        return Err(Ended::NoPermission);
+    }
     if let Some(items) = &items {
         grants = LinkSelection::grants(items);
     }
@@ -144,7 +152,7 @@ impl Rights {
         Caller {
             id: CallerId::Key(self.key.id.clone()),
             grants: self.grants.clone(),
-            knows_cluster: self.key.id.kind() == KeyKind::Key,
+            knows_cluster: self.key.id.kind() == KeyKind::Key && !self.key.is_for_metrics(),
         }
     }
 
@@ -173,7 +181,8 @@ fn permitted(credential: &Credential, person: Option<&Person>) -> Result<Vec<Gra
     let Credential { key, scope, .. } = credential;
     let Some(owner) = &key.owner else {
         let grants = scope.listed().to_vec();
-        return if grants.is_empty() { Err(Ended::NoPermission) } else { Ok(grants) };
+        let is_useless = grants.is_empty() && !matches!(scope, Scope::Metrics);
+        return if is_useless { Err(Ended::NoPermission) } else { Ok(grants) };
     };
     let person = person.filter(|person| person.user.id == owner.id && !person.user.is_removed);
     let person = person.ok_or(Ended::UserRemoved)?;
@@ -184,6 +193,7 @@ fn permitted(credential: &Credential, person: Option<&Person>) -> Result<Vec<Gra
 
     let within = |user: Caller| match scope {
         Scope::Device => user.grants,
+        Scope::Metrics => Vec::new(),
         Scope::AllFiles => user.grants.iter().flat_map(file_access).collect(),
         Scope::Listed(grants) => {
             let followed = grants.iter().map(|grant| person.follow(grant, key.created_at));

@@ -1,6 +1,6 @@
 import { describe as about, expect, it } from 'vitest';
-import type { Grant, Right } from '$lib/api';
-import { describe, grant, homeFolder, managesKeys, may, sharedBy, unlisted } from './grants';
+import type { Grant, KeyInfo, Right } from '$lib/api';
+import { describe, describeKey, grant, homeFolder, managesKeys, may, sharedBy, unlisted } from './grants';
 
 const on = (right: Right, on: string): Grant => ({ right, on });
 
@@ -57,4 +57,8 @@ about('what a key may do', () => {
 		expect(sharedBy([on('read', 'a/b/1.jpg'), on('read', 'a/b/c/')])).toBe('a/b/');
 		expect(sharedBy([])).toBe('');
 	});
+});
+
+it('says that a key for metrics reads only those', () => {
+	expect(describeKey({ grants: [], metrics: true } as unknown as KeyInfo)).toEqual(['Only read the metrics']);
 });

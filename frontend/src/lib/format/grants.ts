@@ -67,7 +67,8 @@ export function rightsByName(grants: Grant[]): [on: string, rights: Set<Right>][
 export const describe = (grants: Grant[]): string[] => rightsByName(grants).map(([on, rights]) => say(on, rights));
 
 /** What a key may do. A user's key without grants follows the user's permissions. */
-export function describeKey({ grants, user, is_device, selected }: KeyInfo): string[] {
+export function describeKey({ grants, user, is_device, selected, metrics }: KeyInfo): string[] {
+	if (metrics) return ['Only read the metrics'];
 	if (selected) return [`Read ${plural(selected, 'item')} in ${visible(grants[0]?.on ?? '/')}`];
 	if (!user || grants.length > 0) return describe(grants);
 	return [is_device ? `Signed in as ${user}` : `Use the files of ${user}`];

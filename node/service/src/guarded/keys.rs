@@ -16,7 +16,10 @@ use crate::{AdminError, MissingResource, READ_ONLY_SIGN_IN, ReadError, SignInErr
 impl GuardedServices {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
-        let maker = self.check_new_key(new.kind, &new.grants).await?;
+        let maker = match new.metrics {
+            true => self.check_new_metrics_key().await?,
+            false => self.check_new_key(new.kind, &new.grants).await?,
+        };
         let issuer = &self.services.keys.issuer;
         match new.kind {
             KeyKind::Link => {
@@ -69,6 +72,16 @@ impl GuardedServices {
             self.services.keys.issuer.check_room().await?;
         }
         Ok(maker)
+    }
+
+    /// The caller as the maker of a key for metrics. That key belongs to no user, whose files it would otherwise open.
+    async fn check_new_metrics_key(&self) -> Result<Maker, WriteError> {
+        let everything = Grant { right: Right::Admin, on: String::new() };
+        if !self.caller.hands_out(&everything) {
+            return Err(WriteError::Denied(self.refusal("create a key for metrics")));
+        }
+        let (maker, _) = self.maker(&[everything]).await?;
+        Ok(Maker { id: self.caller.id.clone(), owner: None, ..maker })
     }
 
     /// The users who can give a permission, in words such as `an admin (anna, ben)`.

@@ -25,7 +25,8 @@ impl GuardedServices {
         let whole_folder = [Grant { right: Right::Read, on: folder.clone() }];
         let maker = self.check_new_key(KeyKind::Link, &whole_folder).await?;
         let grants = vec![LinkSelection::placeholder(folder)];
-        let link = api::NewKey { name, kind: KeyKind::Link, grants, expires_in_secs, password };
+        let link =
+            api::NewKey { name, kind: KeyKind::Link, grants, expires_in_secs, password, metrics: false };
         self.services.keys.issuer.create_selection(link, selected, maker).boxed().await
     }
 

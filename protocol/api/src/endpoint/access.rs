@@ -50,7 +50,7 @@ endpoint! {
     /// Creates a key, a share link or a public folder.
     ///
     /// A key needs the `admin` permission on everything that it grants. For a link, `share` and the granted permission
-    /// are enough.
+    /// are enough. A key for metrics needs `admin` on `/`.
     #[derive(Default)]
     pub struct CreateKey {
         /// The access key works only from the home network. A request to the local name implies this, unless the cluster has a

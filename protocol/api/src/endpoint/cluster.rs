@@ -37,7 +37,7 @@ endpoint! {
 endpoint! {
     /// Exports the node's metrics for Prometheus.
     ///
-    /// A caller that may not read every file gets only the metrics of HTTP requests.
+    /// A key for metrics gets all of them, as does a caller that may read every file. Others get only those of HTTP requests.
     pub struct GetMetrics;
     Get "/metrics": Nothing => Text,
     audience: Audience::Cluster,

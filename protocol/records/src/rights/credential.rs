@@ -1,7 +1,7 @@
 //! Decodes what a stored key was given.
 //!
-//! The record has one list of grants for all kinds of keys. It is empty for a device and for an app key to all files, and is
-//! a placeholder for a selection. Only this module reads those meanings into it.
+//! The record has one list of grants for all kinds of keys. It is empty for a device, an app key to all files and a key for
+//! metrics, and is a placeholder for a selection. Only this module reads those meanings into it.
 
 use kepler_types::access::{Grant, Key, KeyKind, Right};
 
@@ -23,6 +23,8 @@ pub(super) enum Scope {
     Device,
     /// A user's app key that reads and writes wherever the user may.
     AllFiles,
+    /// A key that reads the metrics, and no files.
+    Metrics,
     /// Any other access key.
     Listed(Vec<Grant>),
     /// A link that ends with any of its targets.
@@ -40,6 +42,7 @@ impl Credential {
         let scope = match (key.id.kind(), LinkSelection::folder_of(&key), selection) {
             (KeyKind::Key, ..) if key.is_device() => Scope::Device,
             (KeyKind::Key, ..) if key.owner.is_some() && key.grants.is_empty() => Scope::AllFiles,
+            (KeyKind::Key, ..) if key.is_for_metrics() => Scope::Metrics,
             (KeyKind::Key, ..) => Scope::Listed(key.grants.clone()),
             (KeyKind::Link, Some(folder), Some(LinkSelection(items))) => {
                 Scope::Selection { folder: Grant { right: Right::Read, on: folder.to_owned() }, items }
@@ -83,7 +86,7 @@ impl Scope {
     /// The grants that it names itself.
     pub(super) fn listed(&self) -> &[Grant] {
         match self {
-            Self::Device | Self::AllFiles => &[],
+            Self::Device | Self::AllFiles | Self::Metrics => &[],
             Self::Listed(grants) | Self::Link(grants) | Self::Public(grants) => grants,
             Self::Selection { folder, .. } => std::slice::from_ref(folder),
         }

@@ -267,6 +267,19 @@ fn each_end_has_its_reason() {
 }
 
 #[test]
+fn a_key_for_metrics_has_no_grants_and_ends_with_the_admin_who_made_it() {
+    let made_by = CallerId::Key(creator().id);
+    let credential = Credential::new(Key { made_by, owner: None, ..key(KeyKind::Key, &[]) }, None);
+    let caller = |world: World| {
+        let facts = Facts { creators: vec![Key { owner: device().owner, ..creator() }], ..world.facts() };
+        rights(&credential, &facts).map(|rights| rights.caller())
+    };
+    assert!(caller(World::FULL).is_ok_and(|caller| caller.grants.is_empty() && !caller.knows_cluster));
+    assert_eq!(caller(World::FULL.without(Part::Admin)), Err(Ended::NoPermission));
+    assert_eq!(caller(World::FULL.without(Part::User)), Err(Ended::UserRemoved));
+}
+
+#[test]
 fn only_an_access_key_can_see_the_cluster() {
     for (kind, expected) in [(KeyKind::Key, true), (KeyKind::Link, false), (KeyKind::Public, false)] {
         let credential = Credential::new(key(kind, &[grant(Right::Read, "home/")]), None);

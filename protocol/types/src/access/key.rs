@@ -143,7 +143,7 @@ pub struct Key {
     #[n(1)]
     pub name: String,
     /// The permissions that it was made with, which can exceed its present ones. A user's device has none, and so has their
-    /// app key to all files.
+    /// app key to all files, and a [key for metrics](Self::is_for_metrics).
     #[n(2)]
     pub grants: Vec<Grant>,
     /// The creation time.
@@ -194,6 +194,9 @@ pub enum InvalidKey {
     /// A public key with admin permission would let any client create keys.
     #[error("a public key can have read, write or add permission, but not admin")]
     PublicAdmin,
+    /// A key for metrics was asked for with grants, or as a link or a public key.
+    #[error("a key for metrics must be of the kind key, and have no grants")]
+    Metrics,
     /// A grant's target is not a valid name.
     #[error("{0} is not a valid grant target: use a file, a folder ending in a slash, or / for everything")]
     On(String),
@@ -223,7 +226,7 @@ impl Key {
     /// # Errors
     /// The first rule that the key violates.
     pub fn check(&self) -> Result<(), InvalidKey> {
-        if self.grants.is_empty() && (self.owner.is_none() || self.id.kind() != KeyKind::Key) {
+        if self.grants.is_empty() && self.id.kind() != KeyKind::Key {
             return Err(InvalidKey::Grants);
         }
         check_grants(&self.grants)?;
@@ -263,6 +266,11 @@ impl Key {
     /// Whether it is a user's signed-in device.
     pub fn is_device(&self) -> bool {
         self.owner.as_ref().is_some_and(|owner| owner.is_device)
+    }
+
+    /// Whether it reads the metrics and nothing else: it has neither grants nor a user. Release 0.6.0 refuses such a key.
+    pub fn is_for_metrics(&self) -> bool {
+        self.id.kind() == KeyKind::Key && self.grants.is_empty() && self.owner.is_none()
     }
 
     /// The author that history shows for the key's writes; empty if the key has no name.

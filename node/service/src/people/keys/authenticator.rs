@@ -104,11 +104,19 @@ impl Authenticator {
     }
 
     /// The permissions of a key; `None` if it is unknown or has ended for any reason. It does not check the key's secret.
+    ///
+    /// A key for metrics is no caller either, so every interface refuses it that does not ask [`Self::reads_metrics`].
     pub async fn caller(&self, id: &KeyId) -> Result<Option<Caller>, ReadError> {
-        Ok(self.presented(id).await?.map(|rights| rights.caller()))
+        let rights = self.presented(id).await?;
+        Ok(rights.filter(|rights| !rights.stored().is_for_metrics()).map(|rights| rights.caller()))
     }
 
-    /// The same with all that is known of the key.
+    /// Whether this is a key for metrics that is in force. It does not check the key's secret.
+    pub async fn reads_metrics(&self, id: &KeyId) -> Result<bool, ReadError> {
+        Ok(self.presented(id).await?.is_some_and(|rights| rights.stored().is_for_metrics()))
+    }
+
+    /// All that is known of a key that is in force.
     pub(crate) async fn presented(&self, id: &KeyId) -> Result<Option<Arc<Rights>>, ReadError> {
         match self.known.rights(id, self.store.now()) {
             Some(known) => Ok(known),

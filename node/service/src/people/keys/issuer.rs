@@ -82,7 +82,7 @@ impl KeyIssuer {
         new: api::NewKey,
         Maker { id: made_by, owner, until, is_home_only }: Maker,
     ) -> Result<Key, WriteError> {
-        let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
+        let api::NewKey { name, kind, grants, expires_in_secs, password, metrics } = new;
         let created_at = wall_clock();
         let expires = expiry(created_at, expires_in_secs, until);
         let password = match password {
@@ -99,6 +99,9 @@ impl KeyIssuer {
             _ => KeyId::new(kind, random::bytes()?),
         };
         let key = Key { id, name, grants, created_at, expires, made_by, password, targets: None, owner };
+        if key.is_for_metrics() != metrics {
+            return Err(if metrics { InvalidKey::Metrics } else { InvalidKey::Grants }.into());
+        }
         key.check()?;
         if let Some(owner) = key.owner.as_ref().filter(|owner| !owner.is_device) {
             self.make_room(owner).await?;

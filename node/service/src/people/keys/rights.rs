@@ -103,8 +103,12 @@ impl RightsReader {
             if let Some(items) = credential.items() {
                 identities.extend(self.present_items(items).await?);
             }
-            let person = self.person(key).await?;
-            Ok(Facts { now: wall_clock(), creators: self.creators(key).await?, person, identities })
+            let creators = self.creators(key).await?;
+            let person = match creators.first() {
+                Some(creator) if key.is_for_metrics() => self.person(creator).await?,
+                _ => self.person(key).await?,
+            };
+            Ok(Facts { now: wall_clock(), creators, person, identities })
         })
     }
 
