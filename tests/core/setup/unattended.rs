@@ -14,6 +14,7 @@ const STATE: &str = "cat $ENV kepler.token; kepler key list --json | jq -r '.[].
 #[test]
 fn the_unattended_set_up_changes_nothing_when_it_is_repeated() -> Result<()> {
     demand("jq")?;
+    demand("curl")?;
     let page = read("docs/guide/UNATTENDED.md")?;
     let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let [found, join, configure, change] = blocks.collect::<Vec<_>>()[..] else {
@@ -36,7 +37,8 @@ fn the_unattended_set_up_changes_nothing_when_it_is_repeated() -> Result<()> {
         states.push(first.shell(STATE)?);
     }
     ensure!(states[0] == states[1], "{states:?}");
-    let metrics = first.shell("KEPLER_TOKEN=$(cat kepler.token) kepler api /metrics")?;
+    let metrics = first
+        .shell(r#"curl -fsS -H "Authorization: Bearer $(cat kepler.token)" http://127.0.0.1:3000/metrics"#)?;
     ensure!(metrics.contains("kepler_quota_limit_bytes{"), "{metrics}");
 
     let said = second.shell("kepler stop 2>&1")?;
