@@ -36,7 +36,7 @@ pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup}
 pub use self::cluster::LockOut;
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::{Disk, DiskFlags};
-pub use self::files::{Append, Copy, Find, Get, Most, Put};
+pub use self::files::{Append, Cid, Copy, Find, Get, Most, Put};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
@@ -112,8 +112,15 @@ pub enum Command {
   kepler get docs/a.txt -              to standard output
   kepler get docs/a.txt ./-            into a file called -
   kepler get -r photos ./backup        a whole folder
-  kepler get docs/a.txt --at yesterday")]
+  kepler get docs/a.txt --at yesterday
+  kepler get bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi copy.txt")]
     Get(Get),
+    /// Compute the CID that an upload gives a local file.
+    ///
+    /// It needs no node. A file that a mount has appended to can have another CID for the same bytes.
+    #[command(after_help = "Example:
+  kepler cid a.txt")]
+    Cid(Cid),
     /// Synchronize a local folder with one in the store.
     ///
     /// One of SOURCE and TARGET is kepler:FOLDER, the other a local folder. Only differences are transferred,
@@ -126,6 +133,7 @@ pub enum Command {
     #[command(after_help = "Examples:
   kepler sync ./site kepler:www                  ./site/index.html becomes www/index.html
   kepler sync kepler:photos ./photos --delete    also delete extra local files
+  kepler sync kepler:photos ./old --at '2h ago'  the folder as it was
   kepler sync . kepler:home --exclude target/ --exclude '*.o' --dry-run
   kepler sync --two-way ~/Documents kepler:documents --watch
   kepler sync --status ~/Documents")]

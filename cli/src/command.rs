@@ -4,6 +4,7 @@ mod alert;
 mod append;
 mod backup;
 mod caller;
+mod cid;
 mod cluster;
 #[cfg(target_os = "linux")]
 mod dev;
@@ -113,6 +114,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         | Command::Service { .. }
         | Command::Cluster(args::Cluster::LockOut(_))
         | Command::Dev(_) => anyhow::bail!("nodes run only on Linux: use `kepler login` to reach one"),
+        Command::Cid(flags) => return cid::run(output, flags).await,
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
         Command::Manual { folder } => return manual(&folder),
@@ -164,7 +166,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
             let client = history::client_at(&client, output, &get.name, get.at.as_deref()).await?;
             get::run(&client, output, get).await
         }
-        Command::Cat { names } => get::cat(&client, &names).await,
+        Command::Cat { names } => get::cat(&client, output, &names).await,
         Command::Ls { prefix, recursive, long, deleted: true, .. } => {
             history::trash::ls(&client, output, &prefix.unwrap_or_default(), recursive, long).await
         }
@@ -190,7 +192,13 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Watch { folder, cursor } => {
             watch::run(client, output, &folder.unwrap_or_default(), cursor).await
         }
-        Command::Sync(sync) => kepler_folder_sync::run(&client, output, sync).await,
+        Command::Sync(sync) => {
+            let (client, incomplete) = match sync.past_source()? {
+                Some((folder, at)) => history::past_of(&client, output, folder, at).await?,
+                None => (client, Vec::new()),
+            };
+            kepler_folder_sync::run(&client, output, sync, &incomplete).await
+        }
         Command::Rm { names, recursive, version, force, dry_run, purge, .. } if purge.purge => {
             let flags = history::purge::Flags { purge, recursive, force, dry_run, version };
             history::purge::run(&client, output, &names, flags).await
@@ -274,6 +282,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         | Command::Cluster(args::Cluster::LockOut(_))
         | Command::Doctor
         | Command::Dev(_)
+        | Command::Cid(_)
         | Command::Key(args::Key::Generate)
         | Command::Login { .. }
         | Command::Logout

@@ -101,7 +101,7 @@ async fn bytes_that_a_proxy_refuses_go_in_parts() -> Result<()> {
     relay.limit_bodies(32 << 20);
     let key = cluster.nodes[0].member_key().context("a member is signed in")?;
     let proxied = Client::builder(relay.url.clone()).token(key).build()?;
-    let mut film = vec![0_u8; 32 << 20];
+    let mut film = vec![1_u8; 32 << 20];
     film.extend(b"the end");
     proxied.put("anna/film", film.clone(), PutOptions::new()).await?;
     let mut stored: Vec<u8> = Vec::new();

@@ -12,6 +12,7 @@ mod crashes;
 mod deaths;
 mod doctor;
 mod drives;
+mod exact_versions;
 mod examples;
 mod flags;
 mod formats;

@@ -63,6 +63,84 @@ async fn each_command_moves_only_the_chunks_that_changed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn known_content_is_not_sent_again() -> Result<()> {
+    let cluster = small_chunks().await?;
+    let node = &cluster.nodes[0];
+    let proxy = Relay::start(&cluster.nodes).await?;
+    let folder = tempfile::tempdir()?;
+    let anna = User { url: proxy.only(), ..user(node, folder.path()) };
+    let path = |name: &str| folder.path().join("d").join(name);
+    let film = random_bytes(1, 9 * MIB);
+    let sends_little = async |command: &str, name: &str| {
+        proxy.take_bytes();
+        succeeds(&anna, command)?;
+        let sent = proxy.take_bytes().0;
+        ensure!(sent < 9 * MIB as u64 / 4, "{command}: {sent} bytes");
+        ensure!(node.get(&format!("d/{name}")).await? == fs::read(path(name))?, "{command}");
+        Ok(())
+    };
+    let sync = "sync --delete d kepler:anna/d";
+    fs::create_dir(path(""))?;
+    fs::write(path("m"), &film)?;
+    succeeds(&anna, sync)?;
+    sends_little("put d/m anna/d/m", "m").await?;
+    for (from, to) in [("m", "z"), ("z", "a")] {
+        fs::rename(path(from), path(to))?;
+        sends_little(sync, to).await?;
+        ensure!(node.try_get(&format!("d/{from}")).await?.status() == 404);
+    }
+    fs::copy(path("a"), path("copy"))?;
+    sends_little(sync, "copy").await?;
+
+    // The size of a stored file, with other bytes. It is sent whole, and then patched.
+    let mut image = vec![0; film.len()];
+    for step in 0..2 {
+        for at in (step..image.len()).step_by(MIB).take(8) {
+            image[at] = 1;
+        }
+        fs::write(path("image"), &image)?;
+        sends_little(sync, "image").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sync_deletes_a_large_file_early_if_a_write_needs_its_room() -> Result<()> {
+    let cluster = small_chunks().await?;
+    let node = &cluster.nodes[0];
+    let folder = tempfile::tempdir()?;
+    let anna = user(node, folder.path());
+    let admin = User { key: Some(API_TOKEN.to_owned()), ..user(node, folder.path()) };
+    succeeds(&admin, "quota anna 12MiB")?;
+    let film = random_bytes(1, 9 * MIB);
+    fs::create_dir(folder.path().join("d"))?;
+    fs::write(folder.path().join("d/a"), &film)?;
+    succeeds(&anna, "sync d kepler:anna/d")?;
+    fs::rename(folder.path().join("d/a"), folder.path().join("d/z"))?;
+    let report = succeeds(&anna, "sync --delete d kepler:anna/d")?;
+    ensure!(text(&report).contains("deleted a"), "{}", text(&report));
+    ensure!(node.get("d/z").await? == film && node.try_get("d/a").await?.status() == 404);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn put_of_an_identical_file_repairs_a_chunk_whose_copies_have_all_rotted() -> Result<()> {
+    let cluster = Cluster::start_with(2, &[("CHUNK_SIZE_MB", "1")]).await?;
+    let folder = tempfile::tempdir()?;
+    let user = user(&cluster.nodes[0], folder.path());
+    let film = random_bytes(4, 9 * MIB);
+    fs::write(folder.path().join("film"), &film)?;
+    succeeds(&user, "put film film --durability all")?;
+    let id = ChunkId::of(Codec::Raw, &film[MIB..2 * MIB]).to_string();
+    for node in &cluster.nodes {
+        fs::write(node.chunk_files().get(&id).context("the chunk has a file")?, &film[..MIB])?;
+    }
+    succeeds(&user, "put film film")?;
+    ensure!(cluster.nodes[1].get("film").await? == film);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_salvages_a_damaged_file_and_put_repairs_it() -> Result<()> {
     let cluster = small_chunks().await?;
     let node = &cluster.nodes[0];

@@ -9,6 +9,7 @@ use clap::Args as ClapArgs;
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use kepler_terminal::flags::{Durability, Replace, Transfer};
+use kepler_transfer::compare::USUAL_CHUNK_MIB;
 
 use super::prefix;
 
@@ -50,7 +51,7 @@ pub struct Put {
 
 #[derive(ClapArgs, Debug)]
 pub struct Get {
-    /// The file, or with -r the folder.
+    /// The file or its CID, or with -r the folder.
     #[arg(value_parser = prefix::path)]
     pub name: String,
     /// Local target, or `-` for standard output [default: the last segment of the name].
@@ -69,7 +70,7 @@ pub struct Get {
     /// Download the state at this local time ("2h ago", yesterday, 2026-03-01) or snapshot.
     #[arg(long, value_name = "TIME", conflicts_with = "version")]
     pub at: Option<String>,
-    /// Fail unless the content has this CID.
+    /// Download the current or past version that has this CID, or fail.
     #[arg(long, conflicts_with = "recursive")]
     pub cid: Option<kepler_protocol::chunk::ChunkId>,
     /// Save what is left of a damaged file as FILE.incomplete, with zeros for lost parts. Lists them, and exits with 1.
@@ -77,6 +78,16 @@ pub struct Get {
     pub salvage: bool,
     #[command(flatten)]
     pub transfer: Transfer,
+}
+
+#[derive(ClapArgs, Debug)]
+pub struct Cid {
+    /// Local files, or `-` for standard input.
+    #[arg(required = true)]
+    pub files: Vec<PathBuf>,
+    /// The nodes' CHUNK_SIZE_MB.
+    #[arg(long, value_name = "MIB", default_value_t = USUAL_CHUNK_MIB, value_parser = clap::value_parser!(u64).range(1..=64))]
+    pub chunk_size: u64,
 }
 
 #[derive(ClapArgs, Debug)]

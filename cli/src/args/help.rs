@@ -25,7 +25,7 @@ const START: [(&str, &str); 9] = [
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Setup", &["init", "invite", "join", "https", "start", "stop", "reset", "run", "node", "dev"]),
     ("Transfer", &["put", "get", "cat", "append", "sync", "mount"]),
-    ("File", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
+    ("File", &["ls", "find", "stat", "cid", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("History", &["log", "restore", "undelete", "snapshot", "history"]),
     ("Access", &["login", "logout", "open", "share", "access", "user", "oidc", "key", "quota"]),
     (

@@ -2,6 +2,7 @@
 
 mod damaged;
 mod target;
+mod version;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::{FileMeta, Kind};
 use kepler_protocol::name::Name;
-use kepler_requests::given::{in_folder, in_store, no_such, parse};
+use kepler_requests::given::{in_folder, in_store, no_such};
 use kepler_requests::step::FileStep;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::Confirm;
@@ -69,16 +70,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     if get.recursive {
         return folder(client, output, &get).await;
     }
-    let name: Name = parse(&get.name)?;
-    if name.is_folder() {
-        return Err(Failure::Usage(format!("{name} is a folder: add -r to download its contents")).into());
-    }
-    let remote = look_up_file(client, &name, get.version.as_deref()).await?;
-    if let Some(expected) = get.cid
-        && expected != remote.root
-    {
-        return Err(Failure::Untrusted(format!("{name} has CID {}, not {expected}", remote.root)).into());
-    }
+    let (name, remote) = version::of_arguments(client, output, &get).await?;
     let base = || names::local(last_segment(name.as_str()).as_bytes());
     let target = match &get.file {
         // Only this very word: a file that is called so has a folder before it, be it `./-`.
@@ -438,9 +430,9 @@ fn describe(done: &DownloadedFile) -> String {
 ///
 /// # Errors
 /// The first failure.
-pub async fn cat(client: &Client, names: &[Name]) -> Result<()> {
+pub async fn cat(client: &Client, output: &Output, names: &[Name]) -> Result<()> {
     for name in names {
-        let remote = look_up_file(client, name, None).await?;
+        let remote = version::find(client, output, name, None, None).await?;
         stream(client, &remote, Options::default(), &mut std::io::stdout().lock(), &ProgressBar::hidden())
             .await
             .with_context(|| format!("cat {name}"))?;

@@ -40,16 +40,26 @@ use super::target::{explain_folder, explain_missing};
 /// It is neither a time nor a snapshot, or history does not reach back that far.
 pub async fn client_at(client: &Client, output: &Output, folder: &str, at: Option<&str>) -> Result<Client> {
     let Some(at) = at else { return Ok(client.clone()) };
-    let (AsOf { token, time, snapshot }, _) = resolve(client, output, folder, at).await?;
+    Ok(past_of(client, output, folder, at).await?.0)
+}
+
+/// As [`client_at`], and also returns the subfolders whose history does not reach back that far.
+pub async fn past_of(
+    client: &Client,
+    output: &Output,
+    folder: &str,
+    at: &str,
+) -> Result<(Client, Vec<String>)> {
+    let (AsOf { token, time, snapshot }, incomplete) = resolve(client, output, folder, at).await?;
     if snapshot.is_none() && token != at {
         output.note(&format!("as of {time}"));
     }
-    Ok(client.reading_as_of(token))
+    Ok((client.reading_as_of(token), incomplete))
 }
 
 /// Asks a node what `at` means in `folder`, and warns of subfolders whose history does not reach back that far. Also
-/// returns whether there are none.
-async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<(AsOf, bool)> {
+/// returns those.
+async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Result<(AsOf, Vec<String>)> {
     let policy = GetHistoryPolicy {
         folder: Some(folder_parameter(folder)?),
         as_of: Some(in_local_zone(client, output, folder, at).await?),
@@ -67,7 +77,7 @@ async fn resolve(client: &Client, output: &Output, folder: &str, at: &str) -> Re
         );
     }
     let as_of = as_of.ok_or_else(|| Failure::Untrusted("its answer has no as_of".to_owned()))?;
-    Ok((as_of, incomplete.is_empty()))
+    Ok((as_of, incomplete))
 }
 
 /// `at` as it must be sent to a node for the file or folder `path`. A node takes a time without an offset for UTC.

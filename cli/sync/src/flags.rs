@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use kepler_requests::Failure;
+use kepler_requests::given::in_store;
 use kepler_sync::Answer;
 use kepler_terminal::flags::{Durability, Transfer};
 
@@ -16,6 +17,10 @@ pub struct Sync {
     /// The folder to update. A two-way sync remembers it.
     #[arg(required_unless_present_any = ["control", "two_way"], conflicts_with = "control")]
     pub target: Option<String>,
+    /// Download the folder as it was at this local time ("2h ago", yesterday, 2026-03-01) or snapshot. With --delete, change
+    /// nothing if history is incomplete.
+    #[arg(long, value_name = "TIME")]
+    pub at: Option<String>,
     /// Compare the contents of all files, even of those that have not changed since the last sync.
     #[arg(short, long)]
     pub checksum: bool,
@@ -94,6 +99,20 @@ impl Sync {
         self.uninstall || self.status || self.resume.is_some() || self.pause || self.unpause || self.list
     }
 
+    /// The folder of the store and the time, if it has `--at`.
+    ///
+    /// # Errors
+    /// The source is not in the store.
+    pub fn past_source(&self) -> Result<Option<(&str, &str)>, Failure> {
+        let Some(at) = &self.at else { return Ok(None) };
+        let Some(folder) = self.source.as_deref().and_then(in_store) else {
+            let message =
+                "--at only downloads, so SOURCE must be kepler:FOLDER; `kepler restore` changes the store";
+            return Err(Failure::Usage(message.to_owned()));
+        };
+        Ok(Some((folder, at)))
+    }
+
     /// What `--resume` asks for. Without an answer, the parser has taken the folder for the flag's value.
     pub(crate) fn resumption(&self) -> Result<Option<Resumption<'_>>, Failure> {
         let Some(value) = &self.resume else { return Ok(None) };
@@ -118,7 +137,7 @@ impl Sync {
 const TWO_WAY: &str = "Two-way sync";
 
 /// The flags that only a one-way sync has.
-const ONE_WAY: [&str; 6] = ["checksum", "update", "delete", "max_delete", "force", "no_keplerignore"];
+const ONE_WAY: [&str; 7] = ["at", "checksum", "update", "delete", "max_delete", "force", "no_keplerignore"];
 
 /// The arguments of `--resume`.
 pub(crate) struct Resumption<'a> {

@@ -66,7 +66,8 @@ pub async fn check_deletions(
     sync: &Sync,
     options: &mut Options,
 ) -> Result<Clearance> {
-    if sync.force && sync.max_delete.is_none() {
+    // With --at, the survey finds a gap in history before anything is changed.
+    if sync.force && sync.max_delete.is_none() && sync.at.is_none() {
         return Ok(Clearance::default());
     }
     let bar = if sync.quiet { ProgressBar::hidden() } else { output.counter("files compared") };

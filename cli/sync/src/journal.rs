@@ -35,6 +35,8 @@ const WORD_BYTES: usize = size_of::<u64>();
 
 #[derive(Default)]
 pub struct Journal {
+    /// Whether this sync fetches the folder as it was.
+    pub fetches_past: bool,
     /// The facts from before this sync, sorted.
     known: Vec<u64>,
     /// `None` in a dry run, and for a user without a writable home folder.
@@ -56,6 +58,10 @@ enum Fact<'a> {
     Content(&'a [u8], ChunkId),
     /// The local file at this path was equal to this stored version.
     Version(&'a [u8], &'a str),
+    /// A local file in this state was made equal to a version of the past.
+    Rewound(&'a Item),
+    /// A local file in this state was equal to this stored version. It is noted only for a rewound file.
+    StateOfVersion(&'a Item, &'a str),
 }
 
 /// The folder of this user's journals.
@@ -91,6 +97,13 @@ impl Journal {
     pub fn vouches_for(&self, source: &Item, target: &Item) -> bool {
         let is_upload = source.version.is_none();
         let (local, stored) = if is_upload { (source, target) } else { (target, source) };
+        // A rewound file has been equal to several versions, which may share their size and time.
+        if let Some(version) = &source.version
+            && self.is_rewound(local)
+        {
+            self.keep_facts_of(local, stored);
+            return self.has(Fact::StateOfVersion(local, version));
+        }
         if self.is_empty() {
             // Without any facts, the clocks of both sides are the best evidence short of reading every file.
             let times = source.changed.or(source.mtime).zip(target.changed);
@@ -102,14 +115,31 @@ impl Journal {
             }
             return is_older;
         }
+        self.keep_facts_of(local, stored);
+        match &source.version {
+            Some(version) => self.has(Fact::Version(&source.path, version)),
+            None => self.has(local_fact(local)),
+        }
+    }
+
+    fn keep_facts_of(&self, local: &Item, stored: &Item) {
         if self.kept.borrow().is_some() {
             for fact in stored_facts(stored).chain([local_fact(local)]) {
                 self.has(fact);
             }
         }
-        match &source.version {
-            Some(version) => self.has(Fact::Version(&source.path, version)),
-            None => self.has(local_fact(local)),
+    }
+
+    fn is_rewound(&self, local: &Item) -> bool {
+        self.has(Fact::Rewound(local)) || self.fetches_past
+    }
+
+    /// Without a change time, two versions can leave a file in the same state. It is then compared each time.
+    fn note_if_rewound(&self, local: &Item, stored: &Item) {
+        if self.is_rewound(local) {
+            let version = stored.version.as_deref().filter(|_| !lacks_change_time(local));
+            self.add(version.map(|version| Fact::StateOfVersion(local, version)));
+            self.add([Fact::Rewound(local)]);
         }
     }
 
@@ -132,12 +162,16 @@ impl Journal {
     pub fn note_read(&self, local: &Item, stored: &Item, read_at: SystemTime) {
         let is_settled = !is_within_tick(local, Time::nearest(read_at));
         self.add(stored_facts(stored).chain(is_settled.then(|| local_fact(local))));
+        if is_settled {
+            self.note_if_rewound(local, stored);
+        }
         self.flush();
     }
 
     /// Notes that the sync has written a local file. Its modification time is the stored one, so the next edit shows.
     pub fn note_written(&self, local: &Item, stored: &Item) {
         self.add(stored_facts(stored).chain([local_fact(local)]));
+        self.note_if_rewound(local, stored);
         self.flush();
     }
 
@@ -231,6 +265,15 @@ impl Fact<'_> {
             Self::Version(path, version) => {
                 bytes.extend(version.as_bytes());
                 (b'v', path)
+            }
+            Self::Rewound(local) => {
+                push_state(&mut bytes, local);
+                (b'r', &local.path[..])
+            }
+            Self::StateOfVersion(local, version) => {
+                push_state(&mut bytes, local);
+                bytes.extend(version.as_bytes());
+                (b'e', &local.path[..])
             }
         };
         bytes.extend([0, tag]);

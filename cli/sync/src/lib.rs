@@ -7,14 +7,17 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 mod change_time;
+mod cids;
 mod counted_deletions;
 mod damage;
 mod exclude;
 pub mod flags;
 mod focus;
 mod guards;
+mod held_deletes;
 pub mod ignore_files;
 mod journal;
+mod known_content;
 mod local;
 mod local_edits;
 mod merge;
@@ -52,8 +55,10 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use self::guards::Clearance;
+use self::held_deletes::HeldDeletes;
 use self::ignore_files::IgnoreFiles;
 use self::journal::Journal;
+use self::known_content::KnownContent;
 pub use self::local::walk_for_put;
 use self::local_edits::LocalEdits;
 use self::merge::{Action, Options};
@@ -81,11 +86,12 @@ enum Change {
     LeftOut { name: String, reason: String },
 }
 
-/// Synchronizes two folders, one of them in the store.
+/// Synchronizes two folders, one of them in the store. With `--at`, `client` reads the past, and history does not reach back that
+/// far in the `incomplete` folders.
 ///
 /// # Errors
 /// Some files could not be synchronized and all others were, or the sync could not go on.
-pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
+pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[String]) -> Result<()> {
     let source = sync.source.as_deref().unwrap_or_default();
     let target = sync.target.as_deref().unwrap_or_default();
     if sync.target.is_none() && in_store(source).is_none() {
@@ -124,6 +130,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     }
     if sync.delete {
         guards::check_folders(&trees, &sync)?;
+        trees.check_history(incomplete.iter().map(String::as_str))?;
     }
     let mismatch = pairing.mismatch()?.filter(|_| !sync.new_cluster);
     if let Some(mismatch) = &mismatch {
@@ -137,7 +144,9 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         make_folder(local)?;
         trees.boundary = boundary();
     }
-    let journal = Rc::new(Journal::open(pairing.journal(), sync.dry_run));
+    let mut journal = Journal::open(pairing.journal(), sync.dry_run);
+    journal.fetches_past = sync.at.is_some();
+    let journal = Rc::new(journal);
     let may_have_damage = push
         && damage::is_suspected(client).await.unwrap_or_else(|_| {
             warnings.add(Warning::NotChecked, &format!("kepler:{prefix}"));
@@ -210,12 +219,15 @@ async fn send(
     may_have_damage: bool,
     report: &mut Report<'_>,
 ) -> Result<()> {
+    let client = &trees.client.limited(sync.transfer.bwlimit);
     let push = Push {
         journal,
+        known: KnownContent::new(client, trees.prefix),
+        held: HeldDeletes::default(),
         force: sync.force,
         checksum: sync.checksum,
         may_have_damage,
-        client: &trees.client.limited(sync.transfer.bwlimit),
+        client,
         root: trees.local,
         is_mounted: trees.boundary.mounted_folder().is_some(),
         prefix: trees.prefix,
@@ -233,7 +245,12 @@ async fn send(
         let turn = pages.turn().await;
         Ok(Box::pin(push.act(action, &turn)).await)
     });
-    record(report, changes.buffer_unordered(PAGED_UPLOADS)).await?;
+    let sent = record(report, changes.buffer_unordered(PAGED_UPLOADS)).await;
+    if sent.is_ok() {
+        push.release_deletes().await;
+    }
+    let deleted = record(report, futures::stream::iter(push.held.take_outcomes()).map(Ok)).await;
+    sent.and(deleted)?;
     if report.has_changes() && !sync.dry_run {
         // The writes may have resolved conflicts and created others.
         trees.find_conflicts().await.context("check for conflicts")?;

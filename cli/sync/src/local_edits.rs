@@ -11,16 +11,12 @@ use kepler_local::platform::{files, names};
 use kepler_protocol::api::endpoint::{ListEarlierVersions, ListVersions};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _};
+use kepler_requests::Client;
 use kepler_transfer::Remote;
-use kepler_transfer::compare::{is_same, root_of};
-use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
+use kepler_transfer::compare::is_same;
 
+use crate::cids::{LocalCids, is_refusal};
 use crate::journal::{Journal, lacks_change_time};
-
-/// The chunk size that is assumed if the key may not ask for it.
-const USUAL_CHUNK_BYTES: u64 = 4 << 20;
 
 /// The most pages of a name's history that are searched.
 const MAX_PAGES: usize = 20;
@@ -37,7 +33,7 @@ pub struct LocalEdits<'a> {
     pub journal: &'a Journal,
     /// Whether edits are replaced too.
     force: bool,
-    chunk_bytes: OnceCell<u64>,
+    cids: LocalCids<'a>,
 }
 
 /// A local file that may be replaced for as long as it stays as it is.
@@ -68,7 +64,7 @@ impl<'a> LocalEdits<'a> {
         journal: &'a Journal,
         force: bool,
     ) -> Self {
-        Self { client, root, prefix, journal, force, chunk_bytes: OnceCell::new() }
+        Self { client, root, prefix, journal, force, cids: LocalCids::new(client, prefix) }
     }
 
     /// Fails if replacing the local item at `listed`'s path would destroy an edit. Returns `None` if nothing needs protection.
@@ -112,15 +108,8 @@ impl<'a> LocalEdits<'a> {
         Ok((local, ReplaceableFile { place, found }))
     }
 
-    /// The CID that an upload would give the file.
     async fn hash(&self, place: &Path) -> Result<ChunkId> {
-        let ask = async || match self.client.changes(self.prefix, None, false).await {
-            Err(error) if is_refusal(&error) => Ok(USUAL_CHUNK_BYTES),
-            page => page.map(|(page, _)| page.chunk_bytes),
-        };
-        let chunk_bytes = *self.chunk_bytes.get_or_try_init(ask).await?;
-        let file = open(place)?;
-        spawn_blocking(move || root_of(file, chunk_bytes, || Ok(()))).await?.context("read the local file")
+        self.cids.of(open(place)?).await
     }
 
     /// Whether the file, whose bytes have this CID, is a version of its name.
@@ -159,11 +148,6 @@ impl<'a> LocalEdits<'a> {
             earlier => Ok(earlier?.versions.iter().any(|past| past.cid == cid)),
         }
     }
-}
-
-/// Whether the key may not ask, or there is nothing to tell.
-fn is_refusal(error: &anyhow::Error) -> bool {
-    matches!(error.status(), Some(401 | 403 | 404 | 409))
 }
 
 fn open(place: &Path) -> Result<File> {

@@ -193,7 +193,7 @@ impl<'a> Pull<'a> {
     }
 
     fn warn_if_older(&self, item: &Item, over: Option<&Item>) {
-        if over.is_some_and(|over| item.is_older_file_than(over)) {
+        if self.client.as_of.is_none() && over.is_some_and(|over| item.is_older_file_than(over)) {
             self.warnings.add(Warning::ReplacedNewer, &item.name());
         }
     }

@@ -1,5 +1,6 @@
 //! From a disk to the store.
 
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -9,18 +10,22 @@ use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
 use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile};
-use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
+use kepler_protocol::api::{self, ComposePiece, ComposeRequest, Receipt};
+use kepler_protocol::attributes::Attributes;
 use kepler_protocol::name::Name;
 use kepler_requests::step::FileStep;
-use kepler_requests::{Cause, Client};
+use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
+use kepler_transfer::upload::snapshot::Snapshot;
 use kepler_transfer::upload::{Condition, Reuse, Source, Turn, Upload, content_type, store_described};
+use kepler_transfer::{REUSED_ABOVE, Remote};
 
 use super::Change;
 use super::damage::is_damaged;
+use super::held_deletes::HeldDeletes;
 use super::journal::Journal;
+use super::known_content::KnownContent;
 use super::merge::Action;
 
 /// Updates a folder of the store from a local one.
@@ -34,6 +39,8 @@ pub struct Push<'a> {
     pub prefix: &'a str,
     pub durability: api::Durability,
     pub journal: &'a Journal,
+    pub known: KnownContent<'a>,
+    pub held: HeldDeletes,
     pub dry_run: bool,
     /// Whether an older file replaces a newer one that this folder has never had.
     pub force: bool,
@@ -49,7 +56,19 @@ impl Push<'_> {
     /// Does what the merge says; nothing, where it turns out to be done.
     pub async fn act(&self, action: Action, turn: &Arc<Turn>) -> Result<Option<Change>> {
         match action {
-            Action::Write { item, over, differs } => self.write(&item, over.as_ref(), differs, turn).await,
+            Action::Write { item, over, differs } => {
+                let may_gain_room = !self.held.is_released();
+                let write = || Box::pin(self.write(&item, over.as_ref(), differs, turn));
+                match write().await {
+                    Err(error)
+                        if error.is_lack_of_room() && may_gain_room && self.release_deletes().await =>
+                    {
+                        write().await
+                    }
+                    written => written,
+                }
+            }
+            Action::Delete(item) if !self.dry_run && self.held.hold(&item) => Ok(None),
             Action::Delete(item) => self.delete(&item).await,
             Action::Keep(_) => Ok(None),
             Action::LeaveOut(item, why) => {
@@ -57,6 +76,11 @@ impl Push<'_> {
             }
             Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(&item)?.display())),
         }
+    }
+
+    /// Carries out the deletes that were held back, and returns whether there were any.
+    pub async fn release_deletes(&self) -> bool {
+        Box::pin(self.held.release(async |item| self.delete(item).await)).await
     }
 
     fn place(&self, item: &Item) -> Result<PathBuf> {
@@ -145,7 +169,18 @@ impl Push<'_> {
             };
             // The file may have changed since the walk saw it.
             let attributes = |now: &_| with_mode(Item::local(Vec::new(), now, None)).attributes();
-            let receipt = store_described(self.client, &upload, attributes, &self.bar).await?;
+            let mut copied = None;
+            if over.is_none() && size > REUSED_ABOVE && !self.may_have_damage {
+                copied = match Box::pin(self.copy_known(&place, size, &upload.name, attributes)).await {
+                    Err(error) if error.is_lack_of_room() => return Err(error),
+                    // The upload needs nothing of the store, and reports a failure that remains.
+                    copied => copied.unwrap_or(None),
+                };
+            }
+            let receipt = match copied {
+                Some(receipt) => receipt,
+                None => store_described(self.client, &upload, attributes, &self.bar).await?,
+            };
             if is_file {
                 let kind = Kind::File { size: receipt.size, cid: Some(receipt.cid) };
                 let stored = Item { kind, version: Some(receipt.version), ..item.clone() };
@@ -158,6 +193,48 @@ impl Push<'_> {
         }
         // The top folder is not counted as a change.
         Ok((!is_top).then(|| Change::Written { name: item.name(), size }))
+    }
+
+    /// Creates `name` from a stored file that has the `size` bytes at `place`, if there is one.
+    async fn copy_known(
+        &self,
+        place: &Path,
+        size: u64,
+        name: &Name,
+        describe: impl Fn(&Metadata) -> Result<Attributes>,
+    ) -> Result<Option<Receipt>> {
+        let candidates = self.known.of_size(size).await?;
+        if candidates.is_empty() {
+            return Ok(None);
+        }
+        let Some(snapshot) = Snapshot::take(place).await? else { return Ok(None) };
+        let Some(stored) = self.known.confirm(candidates, place).await? else { return Ok(None) };
+        snapshot.verify().await?;
+        let attributes = describe(&snapshot.metadata)?;
+        let receipt =
+            self.compose(&stored.name, stored.version.clone(), name, attributes, &Condition::Absent).await?;
+        self.bar.inc(receipt.size);
+        Ok(Some(receipt))
+    }
+
+    /// Writes the stored bytes of `from` under the name `to`, without sending them.
+    async fn compose(
+        &self,
+        from: &Name,
+        version: Option<String>,
+        to: &Name,
+        attributes: Attributes,
+        condition: &Condition,
+    ) -> Result<Receipt> {
+        let request = ComposeRequest {
+            content_type: content_type(to),
+            to: to.clone(),
+            pieces: vec![ComposePiece::Stored { from: from.clone(), version, offset: 0, length: None }],
+            attributes,
+            durability: self.durability,
+        };
+        let call = self.client.call_with(ComposeFile, &request).condition(condition);
+        call.send().await.with_context(|| FileStep::new("put", to))
     }
 
     /// Whether a stored file is newer than the local one, and came from elsewhere. Going back to an older file of one's own
@@ -184,17 +261,8 @@ impl Push<'_> {
             return Ok(None);
         }
         if !self.dry_run {
-            let whole = ComposePiece::Stored { from: name.clone(), version: None, offset: 0, length: None };
-            let request = ComposeRequest {
-                content_type: content_type(&name),
-                to: name.clone(),
-                pieces: vec![whole],
-                attributes: item.attributes()?,
-                durability: self.durability,
-            };
             let condition = over.version.clone().map_or(Condition::None, Condition::Is);
-            let call = self.client.call_with(ComposeFile, &request).condition(&condition);
-            call.send().await.with_context(|| FileStep::new("put", &name))?;
+            self.compose(&name, None, &name, item.attributes()?, &condition).await?;
         }
         Ok(Some(Change::Written { name: item.name(), size: 0 }))
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::pin::{Pin, pin};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::stream::LocalBoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
@@ -128,6 +128,20 @@ impl Trees<'_> {
         self.stored(false).try_for_each(|_| async { Ok(()) }).await
     }
 
+    /// Refuses `--delete` if history lacks the exact state of one of these files or folders, unless that is excluded. The local
+    /// copy may be the last one.
+    pub fn check_history<'n>(&self, inexact: impl IntoIterator<Item = &'n str>) -> Result<()> {
+        for name in inexact {
+            let path = name.strip_prefix(self.prefix).unwrap_or_default();
+            let folders = path.match_indices('/').map(|(at, _)| &path[..=at]);
+            ensure!(
+                folders.chain([path]).any(|part| self.filter.excludes(part.as_bytes())),
+                "history is incomplete for {name} at that time, so --delete is refused: exclude it, or leave out --delete"
+            );
+        }
+        Ok(())
+    }
+
     /// The source and the target.
     fn read(&self, delete: bool) -> (Items<'_>, Items<'_>) {
         let on_disk = if self.push || self.local.exists() {
@@ -150,10 +164,17 @@ impl Trees<'_> {
         }
     }
 
-    fn stored(&self, needs_majority: bool) -> Items<'_> {
+    /// With `is_exact`, a listing that may lack a name is an error.
+    fn stored(&self, is_exact: bool) -> Items<'_> {
         self.warnings.clear(Warning::Conflict);
-        let pages = self.client.pages(self.prefix, None, needs_majority);
-        let pages = pages.and_then(async |page| self.pairing.check_failover().await.map(|()| page));
+        let pages = self.client.pages(self.prefix, None, is_exact);
+        let pages = pages.and_then(move |page| async move {
+            self.pairing.check_failover().await?;
+            if is_exact {
+                self.check_history(page.inexact.iter().map(|inexact| inexact.name.as_str()))?;
+            }
+            Ok(page)
+        });
         let mut items =
             remote::items(pages, self.prefix, &self.filter, self.warnings).boxed_local().peekable();
         let prefix = self.prefix;

@@ -315,7 +315,7 @@ fn another_cid_than_the_one_asked_for_is_refused() {
     let gateway = Gateway::start(&file);
     let out = gateway.kepler(folder.path(), &["get", "file", "--cid", &file.second]);
     assert_eq!(out.status.code(), Some(1));
-    assert!(stderr(&out).contains("invalid response"), "{}", stderr(&out));
+    assert!(stderr(&out).contains("file has the CID"), "{}", stderr(&out));
     let out = gateway.kepler(folder.path(), &["get", "file", "--cid", &file.root]);
     assert!(out.status.success(), "{}", stderr(&out));
 }

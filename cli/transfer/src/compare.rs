@@ -15,6 +15,9 @@ use crate::hashing::verify;
 use crate::read_ahead::ReadAhead;
 use crate::remote::Remote;
 
+/// The default of a node's `CHUNK_SIZE_MB`.
+pub const USUAL_CHUNK_MIB: u64 = 4;
+
 /// The chunks that are hashed at once, each in a thread.
 const AT_ONCE: usize = 4;
 

@@ -22,7 +22,7 @@ pub mod stage;
 pub mod strays;
 pub mod upload;
 
-pub use self::remote::{Remote, head_of, look_up};
+pub use self::remote::{Remote, find_by_cid, head_of, look_up};
 
 /// How many files a command transfers at the same time.
 pub const TRANSFERS: usize = 16;

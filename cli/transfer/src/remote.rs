@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use kepler_protocol::api::FileEntry;
-use kepler_protocol::api::endpoint::GetFile;
+use kepler_protocol::api::endpoint::{FindFileByCid, GetFile};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::FileMeta;
@@ -120,6 +120,16 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
         client.warn_if_outdated(&headers);
     }
     Remote::from_headers(name, &headers)
+}
+
+/// Finds a current or past version that has this CID. With `name`, it must be a version of that name.
+///
+/// # Errors
+/// The request fails, or the node offers other content.
+pub async fn find_by_cid(client: &Client, cid: ChunkId, name: Option<Name>) -> Result<Remote> {
+    let entry = client.call(FindFileByCid { cid, name }).send().await?;
+    ensure!(entry.cid == cid, Failure::Untrusted(format!("it offers {} for {cid}", entry.cid)));
+    Ok(Remote::listed(&entry))
 }
 
 /// Looks up the head of a name, which may not exist.

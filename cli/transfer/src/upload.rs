@@ -7,6 +7,7 @@
 //! | `request`, `body` | one attempt, and the progress of its body |
 //! | `retry`, `unanswered` | the attempts of a command, which fails once no node is left to try; those that may still surface |
 //! | `patch`, `intact` | the ranges in which a file differs from its stored version, or in which that is damaged |
+//! | `zeros` | the runs of zeros that a body leaves out |
 //! | `parts` | multipart uploads, which resume |
 //! | `pages` | many small files in one request |
 
@@ -20,6 +21,7 @@ mod retry;
 pub mod snapshot;
 mod source;
 mod unanswered;
+mod zeros;
 
 use std::fs::Metadata;
 use std::sync::Arc;

@@ -1,11 +1,12 @@
-//! Chunks by CID: `/v1/chunks/{cid}`, and `/ipfs/{cid}` by the IPFS trustless gateway rules.
+//! Chunks and files by CID: `/v1/chunks/{cid}`, `/v1/cids/{cid}` and `/ipfs/{cid}`.
 //!
-//! A chunk never changes, so answers are cached for ever. `/ipfs/` serves raw blocks alone: whoever
-//! wants a file asks for its name, or puts the blocks together and checks them.
+//! A chunk never changes, so it is cached for ever. `/ipfs/` serves raw blocks by the IPFS trustless gateway rules. For a file
+//! it redirects to a name and version, so that the ranges of a download need no further scan.
 
 use ::headers::HeaderMapExt as _;
-use kepler_api::endpoint::{GetChunk, GetIpfsBlock};
-use kepler_service::OpenChunk;
+use kepler_api as api;
+use kepler_api::endpoint::{Endpoint as _, FindFileByCid, GetChunk, GetFile, GetIpfsBlock};
+use kepler_service::{GuardedServices, LiveName, MissingResource, OpenChunk, ReadError};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::time::UnixMillis;
 use warp::http::StatusCode;
@@ -14,6 +15,7 @@ use warp::reply::{Reply as _, Response};
 
 use crate::conditions::{Verdict, etag};
 use crate::error::Failure;
+use crate::files::file_entry;
 use crate::{Call, body, conditions, headers, set, url};
 
 const RAW: &str = "application/vnd.ipld.raw";
@@ -38,6 +40,12 @@ pub(crate) async fn get(call: Call, params: GetChunk) -> Result<Response, Failur
     block(&call, &id.to_string(), &id.to_string(), content_type, chunk)
 }
 
+pub(crate) async fn find_file(call: Call, params: FindFileByCid) -> Result<api::FileEntry, Failure> {
+    let file = call.services.open_by_cid(params.cid, params.name.as_ref()).await?;
+    let entry = file_entry(LiveName { head: file.version, conflicts: file.conflicts });
+    Ok(entry.ok_or(ReadError::NotFound(MissingResource::Content(params.cid)))?)
+}
+
 pub(crate) async fn ipfs(call: Call, params: GetIpfsBlock) -> Result<Response, Failure> {
     let accept = call.headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok());
     match (params.format.as_deref(), accepted(accept)) {
@@ -46,13 +54,13 @@ pub(crate) async fn ipfs(call: Call, params: GetIpfsBlock) -> Result<Response, F
             return Err(Failure::new(
                 StatusCode::NOT_ACCEPTABLE,
                 "not-acceptable",
-                format!("this gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"),
+                format!(
+                    "this gateway serves only files and raw blocks: for a block, add ?format=raw or Accept: {RAW}"
+                ),
             ));
         }
         (None, AcceptedFormat::Anything) => {
-            return Err(Failure::bad_parameter(format!(
-                "this trustless gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"
-            )));
+            return redirect_to_file(&call.services, parse(&params.cid)?).await;
         }
     }
     let (cid, chunk) = if params.cid == PROBE {
@@ -65,6 +73,15 @@ pub(crate) async fn ipfs(call: Call, params: GetIpfsBlock) -> Result<Response, F
     set(&mut response, HeaderName::from_static("x-ipfs-path"), &format!("/ipfs/{cid}"));
     set(&mut response, HeaderName::from_static("x-ipfs-roots"), &cid);
     set(&mut response, header::VARY, "accept");
+    Ok(response)
+}
+
+async fn redirect_to_file(services: &GuardedServices, cid: ChunkId) -> Result<Response, Failure> {
+    let version = services.open_by_cid(cid, None).await?.version;
+    let target = GetFile { version: Some(version.dot.to_string()), ..GetFile::new(version.name) }.target();
+    let mut response = StatusCode::TEMPORARY_REDIRECT.into_response();
+    set(&mut response, header::LOCATION, &target);
+    set(&mut response, header::CACHE_CONTROL, "no-store");
     Ok(response)
 }
 

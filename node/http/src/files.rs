@@ -25,6 +25,7 @@ use crate::error::Failure;
 use crate::places::{pieces, places};
 use crate::ticket::{Subject, TICKET_LIFETIME};
 use crate::url::{version_of, version_parameter};
+use crate::zeros::ZeroRuns;
 use crate::{Call, ListenerState, body, conditions, headers, set, url};
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
@@ -43,14 +44,15 @@ pub const PRIVATE_FILE_CACHING: &str = "private, no-cache, no-transform";
 pub(crate) const MAX_PAGE: usize = 1000;
 
 pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::Receipt>, Failure> {
-    let PutFile { name, durability } = params;
+    let PutFile { name, durability, zeros } = params;
     let description = Some(Description {
         content_type: headers::content_type(&call.headers)?,
         attributes: headers::attributes(&call.headers)?,
     });
     refuse_partial(&call.headers)?;
-    let announced = call.body.announced;
-    let body = body_of(&call.shared, call.body)?;
+    let zeros = ZeroRuns::parse(zeros.as_deref(), call.body.announced)?;
+    let announced = zeros.filled_length;
+    let body = zeros.fill(body_of(&call.shared, call.body)?);
     let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     let pieces = vec![ContentPiece::of_body(announced, body)];
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
@@ -59,9 +61,10 @@ pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::
 
 /// Writes the body at `at`, or appends it; at several places if those have lengths.
 pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<api::Receipt>, Failure> {
-    let PatchFile { name, at, size, durability } = params;
+    let PatchFile { name, at, size, durability, zeros } = params;
     refuse_partial(&call.headers)?;
-    let places = places(at.as_deref(), size, call.body.announced)?;
+    let zeros = ZeroRuns::parse(zeros.as_deref(), call.body.announced)?;
+    let places = places(at.as_deref(), size, zeros.filled_length)?;
     let head = call.services.head(&name).await?;
     let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(MissingResource::from(&name)))?;
     let mut attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
@@ -79,8 +82,8 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
         }
         other => other,
     };
-    let announced = call.body.announced.unwrap_or(0);
-    let body = body_of(&call.shared, call.body)?;
+    let announced = zeros.filled_length.unwrap_or(0);
+    let body = zeros.fill(body_of(&call.shared, call.body)?);
     let keeps_tail = call.headers.get(KEPLER_KEEP_TAIL).is_some_and(|value| value == "1");
     let pieces = match places {
         Some(places) => {

@@ -71,6 +71,7 @@ pub mod tls;
 mod uploads;
 pub mod url;
 mod users;
+mod zeros;
 
 use std::sync::Arc;
 

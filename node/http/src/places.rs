@@ -35,24 +35,12 @@ pub fn places(
     };
     let announced =
         announced.ok_or_else(|| bad("to write in the middle of a file, send a Content-Length"))?;
-    let read = |place: &str| {
-        let (offset, length) = place.split_once(':').map_or((place, None), |(a, b)| (a, Some(b)));
-        let length = length.map_or(Some(announced), |length| length.parse().ok())?;
-        Some(Place { offset: offset.parse().ok()?, length })
+    let places = match at.parse() {
+        Ok(offset) => ascending("at", vec![Place { offset, length: announced }])?,
+        Err(_) => ranges("at", at)?,
     };
-    let places: Option<Vec<Place>> = at.split(',').map(read).collect();
-    let places = places
-        .ok_or_else(|| bad("the parameter at must be OFFSET, or a comma-separated list of OFFSET:LENGTH"))?;
-    if places.len() > MOST_PLACES {
-        return Err(bad("the parameter at has more than 1,000 ranges"));
-    }
-    let mut end = 0_u64;
-    let mut sum = 0_u64;
-    for Place { offset, length } in &places {
-        let next = offset.checked_add(*length).filter(|_| *offset >= end);
-        end = next.ok_or_else(|| bad("the ranges in the parameter at are out of order"))?;
-        sum += length;
-    }
+    let sum: u64 = places.iter().map(|place| place.length).sum();
+    let end = places.last().map_or(0, |place| place.offset + place.length);
     if sum != announced {
         return Err(bad("the ranges in the parameter at do not add up to the body's length"));
     }
@@ -60,6 +48,33 @@ pub fn places(
         return Err(bad("the write extends past the requested file size"));
     }
     Ok(Some(places))
+}
+
+/// Reads `OFFSET:LENGTH,…` in ascending order, which is the value of a `parameter`.
+///
+/// # Errors
+/// 400: they are malformed, too many, or out of order.
+pub fn ranges(parameter: &str, text: &str) -> Result<Vec<Place>, Failure> {
+    let read = |place: &str| {
+        let (offset, length) = place.split_once(':')?;
+        Some(Place { offset: offset.parse().ok()?, length: length.parse().ok()? })
+    };
+    let malformed = format!("the parameter {parameter} is not a comma-separated list of OFFSET:LENGTH");
+    let places: Option<Vec<Place>> = text.split(',').map(read).collect();
+    ascending(parameter, places.ok_or_else(|| Failure::bad_parameter(malformed))?)
+}
+
+fn ascending(parameter: &str, places: Vec<Place>) -> Result<Vec<Place>, Failure> {
+    if places.len() > MOST_PLACES {
+        return Err(Failure::bad_parameter(format!("the parameter {parameter} has more than 1,000 ranges")));
+    }
+    let mut end = 0_u64;
+    for Place { offset, length } in &places {
+        end = offset.checked_add(*length).filter(|_| *offset >= end).ok_or_else(|| {
+            Failure::bad_parameter(format!("the ranges in the parameter {parameter} are out of order"))
+        })?;
+    }
+    Ok(places)
 }
 
 /// A version with other bytes at these places, in ascending order. It ends at `size`, if that is given, else where it did or where

@@ -46,6 +46,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(archives::get),
         handle_json(archives::link),
         handle(chunks::get),
+        handle(chunks::find_file),
         handle(chunks::ipfs),
         handle_json(recipes::copy),
         handle_json(recipes::rename),

@@ -8,6 +8,7 @@ use crate::answer::WithHeaders;
 use crate::error::Failure;
 use crate::files::receipt_response;
 use crate::headers::is_media_type;
+use crate::zeros::ZeroRuns;
 use crate::{Call, conditions};
 
 pub(crate) async fn list(call: Call, _: ListUploads) -> Result<api::Uploads, Failure> {
@@ -31,8 +32,9 @@ pub(crate) async fn put_part(call: Call, params: UploadPart) -> Result<api::Uplo
     if !is_part(params.part) {
         return Err(Failure::bad_parameter("a part number must be from 1 to 10000"));
     }
+    let zeros = ZeroRuns::parse(params.zeros.as_deref(), call.body.announced)?;
     let slot = call.shared.upload_slot()?;
-    let piece = ContentPiece::of_body(call.body.announced, call.body.into_body(Some(slot)));
+    let piece = ContentPiece::of_body(zeros.filled_length, zeros.fill(call.body.into_body(Some(slot))));
     Ok(part_json(call.services.put_part(&id, params.part, piece, None).await?))
 }
 

@@ -5,6 +5,7 @@
 //! cluster are open to every authenticated caller, except for the names in them.
 
 mod browsing;
+mod by_cid;
 mod changes;
 mod downloads;
 mod ended_links;

@@ -4,6 +4,7 @@
 //! Nothing here decides: merging and voting are the machines'.
 
 mod buffered;
+pub(crate) mod by_root;
 mod cache;
 mod changes;
 mod clock_offset;

@@ -50,6 +50,7 @@ use kepler_types::time::Instant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
+pub use self::catalog::by_root::{RootCursor, RootMatches};
 pub use self::catalog::cluster::ClusterState;
 pub use self::catalog::quotas::{BeforeCount, Quotas};
 pub use self::catalog::{

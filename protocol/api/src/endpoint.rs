@@ -159,7 +159,7 @@ macro_rules! operations {
 operations! {
     ListFiles, GetFile, PutFile, PatchFile, DeleteFile, UploadForm, StatFile, ListEarlierVersions, GetChanges,
     SearchFiles, ListFolderSizes, GetThumbnail, GetArchive, CreateArchiveLink, CreateLink, GetChunk, GetIpfsBlock,
-    ListRecentFiles,
+    ListRecentFiles, FindFileByCid,
 
     CopyFile, MoveFile, ComposeFile, CreateFolder, MoveFolder, CopyFolder, DeleteFolder, ListUploads,
     CreateUpload, GetUpload, UploadPart, CompleteUpload, AbortUpload, PutPage,

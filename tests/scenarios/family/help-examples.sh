@@ -15,7 +15,7 @@ examples() {
 with_real_values() {
   case $1 in
   *--version*) echo "${1%--version*} --version $(kepler put a.txt docs/a.txt --json | jq -r .version)" ;;
-  *--cid*) echo "${1/bafy*zdi/$(kepler put a.txt docs/a.txt --json | jq -r .cid)}" ;;
+  *bafy*) echo "${1/bafy*zdi/$(kepler put a.txt docs/a.txt --json | jq -r .cid)}" ;;
   *--link*) echo "${1/KLABCDEFGHIJKLMNOPQR/$(kepler share photos/ --json | jq -r .id)}" ;;
   *'key revoke'*) echo "${1/KPABCDEFGHIJKLMNOPQR/$(kepler key create --read docs/ --json | jq -r .id)}" ;;
   *) sed -E "s/--at (14:30|yesterday|'[^']*')/--at $(date -u +%FT%T.%3NZ)/; s/node-b/n1/" <<<"$1" ;;
@@ -51,7 +51,7 @@ try_as() (
   store docs/{notes,secret}.txt photos/{1,2,2019/a,2026/a}.jpg anna/Trip/a inbox/a
   tar c site | split --bytes 6000 --numeric-suffixes=1 --suffix-length 1 - part-
   kepler put --quiet part-? archive/
-  run_examples "$1" '' put get cat append sync ls find stat du mkdir share cp log locate 'snapshot create' 'snapshot list' \
+  run_examples "$1" '' put get cat append sync ls find stat cid du mkdir share cp log locate 'snapshot create' 'snapshot list' \
     mv restore 'snapshot delete' rm history quota access 'key create' 'key revoke' status health doctor completions
   if [ "$1" = member ]; then
     kepler stat anna/a.txt >/dev/null || echo 'a.txt is not in the home folder' >>../failures

@@ -396,6 +396,7 @@ def reads(number):
         member(f"GET /v1/{route}/{{name}}", name=name)
     admin("GET /v1/chunks/{cid}", cid=cid)
     admin("GET /ipfs/{cid}?format=raw", cid=cid)
+    member("GET /v1/cids/{cid}", cid=cid)
     member("GET /v1/files?prefix={folder}", folder=folder)
     member("GET /v1/sizes?depth=1&folder={folder}", folder=folder)
     member("GET /v1/recent-files")

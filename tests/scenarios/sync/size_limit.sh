@@ -9,7 +9,7 @@ mkdir laptop drive
 overwrite() { head --bytes 33M /dev/zero | tr '\0' "$2" | dd of="$1" bs=1M iflag=fullblock conv=notrunc,fsync status=none; }
 is_stored() { api /v1/files/shared/film | cmp - laptop/film; }
 
-truncate --size 35M laptop/film
+head --bytes 35M /dev/zero | tr '\0' z >laptop/film
 echo 'the end' >>laptop/film
 echo '413 .' >faults
 proxied once laptop

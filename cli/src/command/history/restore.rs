@@ -39,8 +39,8 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
     if recursive {
         let mut is_complete = true;
         if let Some(at) = at {
-            let (as_of, reaches_everywhere) = resolve(client, output, &name, &at).await?;
-            (request.as_of, is_complete) = (Some(as_of.token), reaches_everywhere);
+            let (as_of, incomplete) = resolve(client, output, &name, &at).await?;
+            (request.as_of, is_complete) = (Some(as_of.token), incomplete.is_empty());
         }
         request.name = folder_parameter(&name)?;
         request.to = to.as_deref().map(as_folder).transpose()?;

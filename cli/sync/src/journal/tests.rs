@@ -111,3 +111,17 @@ fn a_fact_keeps_its_hash() {
         [Fact::Version(b"f", "1"), Fact::State(&local(1)), Fact::Content(b"f", cid(1))].map(Fact::hash);
     assert_eq!(facts, [0x6c04_382b_123c_5a18, 0x88f8_0b9f_2c69_dcbf, 0x28b7_2a67_d091_ed76]);
 }
+
+#[test]
+fn a_file_from_the_past_is_vouched_for_only_as_the_version_that_it_has_now() {
+    let syncs = Syncs::new();
+    let of_past = || Journal { fetches_past: true, ..syncs.next() };
+    assert!(!of_past().vouches_for(&stored(20), &local(100)), "its age proves nothing");
+    syncs.next().note_written(&local(100), &stored(90));
+    of_past().note_written(&local(200), &stored(20));
+    of_past().note_written(&local(300), &stored(30));
+    for journal in [of_past(), syncs.next()] {
+        let is_vouched_for = |written| journal.vouches_for(&stored(written), &local(300));
+        assert_eq!([20, 30, 90].map(is_vouched_for), [false, true, false]);
+    }
+}

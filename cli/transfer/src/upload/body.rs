@@ -96,8 +96,14 @@ pub fn read_ranges(file: File, ranges: Vec<Range<u64>>) -> Blocks {
     reads.boxed()
 }
 
+/// Ranges as a parameter lists them, if there are any.
+pub fn describe_ranges(ranges: &[Range<u64>]) -> Option<String> {
+    let places = ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start));
+    (!ranges.is_empty()).then(|| places.collect::<Vec<_>>().join(","))
+}
+
 /// Returns fewer bytes if the file ends early.
-fn read_range(mut file: &File, range: Range<u64>) -> io::Result<Bytes> {
+pub fn read_range(mut file: &File, range: Range<u64>) -> io::Result<Bytes> {
     let length = range.end - range.start;
     let mut bytes = Vec::with_capacity(length as usize);
     file.seek(SeekFrom::Start(range.start))?;

@@ -28,6 +28,7 @@ use tokio::task::spawn_blocking;
 
 use super::body::{Blocks, UploadProgress, in_memory, pieces, read_ranges};
 use super::snapshot::{ChangedFileError, Snapshot};
+use super::zeros::{MAX_RANGES_IN_URL, ZeroRuns};
 use super::{OversizedBodyError, Request, Source};
 use crate::compare::root_of;
 use crate::strays::ATTEMPT;
@@ -146,6 +147,15 @@ impl Part<'_> {
             Self::File(path, range) => read_ranges(File::open(path)?, vec![range.clone()]),
             Self::Bytes(bytes) => in_memory(bytes.clone()),
         })
+    }
+
+    async fn find_zeros(&self) -> io::Result<ZeroRuns> {
+        if let Self::File(path, range) = self
+            && !ZeroRuns::are_likely(path, range.clone()).await?
+        {
+            return Ok(ZeroRuns::default());
+        }
+        ZeroRuns::find(self.open()?, self.length(), MAX_RANGES_IN_URL).await
     }
 }
 
@@ -306,17 +316,23 @@ impl Multipart<'_> {
         let Request { client, upload, bar, .. } = self.request;
         let reading = || format!("read {}", upload.source);
         let length = part.length();
-        let _admitted = client.admit(Some(length)).await;
+        let zeros = part.find_zeros().await.with_context(reading)?;
+        let body_length = length - zeros.bytes();
+        let _admitted = client.admit(Some(body_length)).await;
         let deadline = Instant::now() + GIVE_UP_AFTER;
         loop {
-            let link = client.body_limit.reserve_link(length).await;
-            let content = part.open().with_context(reading)?;
+            let link = client.body_limit.reserve_link(body_length).await;
+            let content = zeros.omit(part.open().with_context(reading)?);
             let (sending, body) =
-                UploadProgress::new(pieces(content, Some(length), None, client.limiter.clone()), bar);
-            let call = client.call_streaming(UploadPart { id: self.upload.id.clone(), part: number }, body);
+                UploadProgress::new(pieces(content, Some(body_length), None, client.limiter.clone()), bar);
+            let request = UploadPart { id: self.upload.id.clone(), part: number, zeros: zeros.parameter() };
+            let call = client.call_streaming(request, body).header("Content-Length", body_length);
             let node = client.nodes.current();
-            let error = match sending.watch(client, call.header("Content-Length", length).send()).await {
-                Ok(stored) => return Ok(stored.cid),
+            let error = match sending.watch(client, call.send()).await {
+                Ok(stored) => {
+                    bar.inc(zeros.bytes());
+                    return Ok(stored.cid);
+                }
                 Err(error) => error,
             };
             drop(link);

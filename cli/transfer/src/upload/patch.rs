@@ -28,8 +28,8 @@ pub enum Reuse {
     Nothing,
     /// Unchanged chunks are not sent. The new version keeps the chunk boundaries of the old one.
     Unchanged,
-    /// The same, but only if the result is that of a whole upload, with the same CID. An identical file is sent whole,
-    /// because that is how a damaged one is repaired.
+    /// The same, but only if the result is that of a whole upload, with the same CID. For an identical file the node
+    /// verifies every chunk, and the damaged ones are sent.
     Invisibly,
 }
 
@@ -59,6 +59,8 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
     let mut comparison = Comparison::new(&download::Source::new(client, &base), File::open(path)?)?;
     let mut changed = ChangedRanges::new(base.size, size);
     let stored = StoredLeaves::locate(client, &base).await;
+    let mut is_repair = upload.reuse == Reuse::Invisibly && size == base.size;
+    let mut unverified = Vec::new();
     loop {
         let mut leaves = match comparison.next_leaves().await {
             Err(error) if error.is::<ReplacedVersionError>() || lacks_chunk(&error) => {
@@ -69,6 +71,7 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
         if leaves.is_empty() {
             break;
         }
+        is_repair &= leaves.iter().all(|one| one.is_shared);
         let mut checks = Vec::new();
         for one in &mut leaves {
             checks.push(async { one.is_shared = one.is_shared && stored.is_reusable(&one.leaf).await });
@@ -82,15 +85,22 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
                 return Ok(None);
             }
             changed.add(one);
+            if is_repair && stored.has_spare(&one.leaf) {
+                unverified.push(one.leaf.clone());
+            }
         }
         if !is_worthwhile(changed.bytes, size) {
             return Ok(None);
         }
     }
+    if is_repair {
+        for leaf in stored.damaged(unverified, request.bar).await {
+            changed.add(&ComparedLeaf { leaf, is_shared: false });
+        }
+    }
     let ranges = changed.finish();
     let length: u64 = ranges.iter().map(|range| range.end - range.start).sum();
-    let is_identical = length == 0 && size == base.size;
-    if !is_worthwhile(length, size) || is_identical && upload.reuse == Reuse::Invisibly {
+    if !is_worthwhile(length, size) {
         return Ok(None);
     }
     let change = Change::Ranges { ranges, size };
@@ -171,6 +181,7 @@ impl ChangedRanges {
     /// Joins adjacent ranges. Beyond [`MAX_RANGES`], the shortest gaps are sent too.
     fn finish(self) -> Vec<Range<u64>> {
         let mut ranges = self.ranges;
+        ranges.sort_unstable_by_key(|range| range.start);
         let mut gaps: Vec<_> =
             ranges.windows(2).map(|pair| (pair[1].start - pair[0].end, pair[1].start)).collect();
         gaps.sort_unstable();

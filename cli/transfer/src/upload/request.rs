@@ -8,16 +8,17 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
-use kepler_protocol::api::Receipt;
 use kepler_protocol::api::endpoint::{PatchFile, PutFile};
+use kepler_protocol::api::{Durability, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use super::body::{Blocks, UploadProgress, in_memory, pieces, read_pipe, read_ranges};
+use super::body::{Blocks, UploadProgress, describe_ranges, in_memory, pieces, read_pipe, read_ranges};
 use super::snapshot::Snapshot;
+use super::zeros::{MAX_RANGES_IN_URL, ZeroRuns};
 use super::{EmptyPipeError, LARGE, Source, Upload, parts};
 
 /// The bytes that are percent-encoded in `Kepler-Attributes`.
@@ -109,14 +110,21 @@ impl Request<'_> {
         if self.is_multipart()? || can_split && self.exceeds_body_limit(length) {
             return Box::pin(parts::store(self, length)).await;
         }
-        let error = match self.send_in_one_request(length).await {
+        let zeros = self.find_zeros(length).await?;
+        // Each part has room for as many runs as this request. But parts need a majority, which a `fast` write may lack.
+        let has_many_runs =
+            length.is_some_and(|length| length > parts::PART && zeros.excess_bytes > length / 8);
+        if can_split && has_many_runs && self.upload.durability != Durability::Fast {
+            return Box::pin(parts::store(self, length)).await;
+        }
+        let error = match self.send_in_one_request(length, &zeros).await {
             Ok(receipt) => return Ok(receipt),
             Err(error) => error,
         };
         match error.downcast_ref::<OversizedBodyError>() {
             Some(_) if !is_patch => Box::pin(parts::store(self, length)).await,
             // A node that dies closes the connection too, and the whole file may be far larger than the patch.
-            Some(OversizedBodyError::CutOff) => self.send_in_one_request(length).await,
+            Some(OversizedBodyError::CutOff) => self.send_in_one_request(length, &zeros).await,
             _ => Err(error),
         }
     }
@@ -125,7 +133,28 @@ impl Request<'_> {
         length.zip(self.client.body_limit.bytes()).is_some_and(|(length, limit)| length > limit)
     }
 
-    async fn send_in_one_request(self, length: Option<u64>) -> Result<Receipt> {
+    /// The runs of zeros among the `length` bytes to send.
+    async fn find_zeros(self, length: Option<u64>) -> Result<ZeroRuns> {
+        let Some(length) = length else { return Ok(ZeroRuns::default()) };
+        let source = &self.upload.source;
+        let reading = || format!("read {source}: nothing was stored");
+        let (span, listed) = match self.change {
+            Change::Ranges { ranges, .. } => {
+                let longest = ranges.iter().max_by_key(|range| range.end - range.start);
+                (longest.cloned().unwrap_or_default(), ranges.len())
+            }
+            _ => (0..length, 0),
+        };
+        if let Source::File(path) = source
+            && !ZeroRuns::are_likely(path, span).await.with_context(reading)?
+        {
+            return Ok(ZeroRuns::default());
+        }
+        let most = MAX_RANGES_IN_URL.saturating_sub(listed);
+        ZeroRuns::find(self.open(Some(length)).await?, length, most).await.with_context(reading)
+    }
+
+    async fn send_in_one_request(self, length: Option<u64>, runs: &ZeroRuns) -> Result<Receipt> {
         let Self { client, upload, change, snapshot, bar } = self;
         if let Some(turn) = &upload.turn
             && let Some(outcome) = turn.send_in_page(self).await
@@ -138,9 +167,11 @@ impl Request<'_> {
             // An empty body is never polled.
             snapshot.verify().await?;
         }
-        let _admitted = client.admit(length).await;
-        let _link = client.body_limit.reserve_link(length.unwrap_or(0)).await;
-        let pieces = pieces(self.open(length).await?, length, snapshot.cloned(), client.limiter.clone());
+        let body_length = length.map(|length| length - runs.bytes());
+        let _admitted = client.admit(body_length).await;
+        let _link = client.body_limit.reserve_link(body_length.unwrap_or(0)).await;
+        let blocks = runs.omit(self.open(length).await?);
+        let pieces = pieces(blocks, body_length, snapshot.cloned(), client.limiter.clone());
         let follows_refusal = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
         let is_held_back = follows_refusal || upload.lacks_room;
         let pieces = async move {
@@ -152,25 +183,25 @@ impl Request<'_> {
         let (sending, body) = UploadProgress::new(pieces.flatten_stream(), bar);
         let name = upload.name.clone();
         let durability = upload.durability;
+        let zeros = runs.parameter();
         let mut call = match change {
             Change::Ranges { ranges, size } if length != Some(*size) => {
-                let at = (!ranges.is_empty()).then(|| describe_ranges(ranges));
-                client.call_streaming(PatchFile { name, at, size: Some(*size), durability }, body)
+                let at = describe_ranges(ranges);
+                client.call_streaming(PatchFile { name, at, size: Some(*size), durability, zeros }, body)
             }
-            Change::Attributes { size } => {
-                client.call_streaming(PatchFile { name, at: None, size: Some(*size), durability }, body)
-            }
+            Change::Attributes { size } => client
+                .call_streaming(PatchFile { name, at: None, size: Some(*size), durability, zeros }, body),
             Change::Whole | Change::Ranges { .. } => {
-                client.call_streaming(PutFile { name, durability }, body)
+                client.call_streaming(PutFile { name, durability, zeros }, body)
             }
             // With an offset, sending it again over its own earlier attempt adds nothing.
             Change::Append { offset } => {
                 let at = length.map(|_| offset.to_string());
-                client.call_streaming(PatchFile { name, at, size: None, durability }, body)
+                client.call_streaming(PatchFile { name, at, size: None, durability, zeros }, body)
             }
         };
         call = call.condition(&upload.condition).header("Kepler-Attributes", as_query(&upload.attributes));
-        if let Some(length) = length {
+        if let Some(length) = body_length {
             call = call.header("Content-Length", length);
         }
         if let Some(media_type) = upload.media_type()
@@ -185,6 +216,9 @@ impl Request<'_> {
             call = call.header("Expect", "100-continue");
         }
         let receipt = sending.watch(client, call.send()).await;
+        if receipt.is_ok() {
+            bar.inc(runs.bytes());
+        }
         match &receipt {
             Err(error) if error.is_lack_of_room() => client.lacked_room.store(true, Ordering::Relaxed),
             Ok(_) if follows_refusal => client.lacked_room.store(false, Ordering::Relaxed),
@@ -199,15 +233,15 @@ impl Request<'_> {
             && sending.note_timeout(client, error, length.unwrap_or(0))
             && self.exceeds_body_limit(length)
             // A body that was sent to its end may have been stored. The attempt that settles this goes in parts.
-            && (error.effect() == Effect::NotApplied || Some(sending.cancel()) < length)
+            && (error.effect() == Effect::NotApplied || Some(sending.cancel()) < body_length)
         {
             return Err(OversizedBodyError::TimedOut.into());
         }
         if let Err(error) = &receipt
-            && let Some(length) = length
-            && length > parts::PART
+            && length > Some(parts::PART)
+            && let Some(body_length) = body_length
             && !matches!(change, Change::Append { .. })
-            && let Some(oversized) = OversizedBodyError::of(error, &sending, length)
+            && let Some(oversized) = OversizedBodyError::of(error, &sending, body_length)
         {
             return Err(oversized.into());
         }
@@ -272,12 +306,6 @@ impl Request<'_> {
             }
         })
     }
-}
-
-/// The parameter `at` of a patch.
-fn describe_ranges(ranges: &[Range<u64>]) -> String {
-    let places = ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start));
-    places.collect::<Vec<_>>().join(",")
 }
 
 /// The header `Kepler-Attributes`, which is encoded like a query string.

@@ -37,6 +37,9 @@ pub enum MissingResource {
     /// A chunk that was asked for by its CID.
     #[error("there is no chunk {0}")]
     Chunk(ChunkId),
+    /// A file that was asked for by its CID.
+    #[error("there is no file with the CID {0}, neither current nor retained")]
+    Content(ChunkId),
     #[error("there is no upload {0}: it may have been completed or aborted, or have expired")]
     Upload(String),
     /// An access key or a share link.

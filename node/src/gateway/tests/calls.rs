@@ -554,7 +554,6 @@ async fn chunks_are_served_raw_for_ever_and_ipfs_by_the_trustless_rules() {
     assert_eq!((part.status, part.body.as_slice()), (206, &b"234"[..]));
 
     assert_eq!(gateway.get("/ipfs/bafkqaaa?format=raw").await.status, 200);
-    assert_eq!(gateway.get(&path).await.problem(), p(400, "bad-parameter"));
     assert_eq!(gateway.get(&format!("{path}?format=car")).await.problem(), p(406, "not-acceptable"));
     assert_eq!(gateway.get(&format!("{path}/a?format=raw")).await.problem(), p(400, "bad-parameter"));
     assert_eq!(gateway.get("/v1/chunks/nonsense").await.problem(), p(400, "bad-parameter"));

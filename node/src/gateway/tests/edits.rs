@@ -1,4 +1,4 @@
-//! The writes that a mount saves requests and room with: appends that keep a file's tail, and changes of attributes alone.
+//! Writes that save requests and room: appends that keep a file's tail, changes of attributes alone, and omitted zeros.
 
 use std::collections::BTreeMap;
 
@@ -84,5 +84,42 @@ async fn a_page_and_a_move_change_attributes_and_keep_the_content() {
         .await;
     assert_eq!(moved.json()["cid"], first["cid"]);
     assert_eq!(head(&gateway, "b").await["attributes"], attributes);
+    assert_eq!(gateway.get("/v1/files/a").await.status, 404);
+}
+
+#[tokio::test]
+async fn omitted_zeros_are_stored_as_if_they_were_sent() {
+    let gateway = start().await;
+    let whole = [&[0; 2][..], b"ab", &vec![0; 2 * MIB], b"c", &[0; 3]].concat();
+    let cid = gateway.put("/v1/files/whole", &whole).await.json()["cid"].clone();
+    let zeros = format!("zeros=0:2,4:{},{}:3", 2 * MIB, 2 * MIB + 5);
+    assert_eq!(gateway.put(&format!("/v1/files/a?{zeros}"), "abc").await.json()["cid"], cid);
+    gateway.put("/v1/files/b", "old").await;
+    assert_eq!(
+        gateway.send(&format!("PATCH /v1/files/b?at=0&{zeros} HTTP/1.1"), "abc").await.json()["cid"],
+        cid
+    );
+    let upload = gateway.post("/v1/uploads", r#"{"name": "c"}"#).await.json();
+    let part = format!("/v1/uploads/{}/1?{zeros}", upload["id"].as_str().unwrap());
+    assert_eq!(gateway.put(&part, "abc").await.json()["cid"], cid);
+}
+
+#[tokio::test]
+async fn zeros_that_do_not_fit_or_exceed_a_limit_store_nothing() {
+    let gateway = start().await;
+    let many = Vec::from_iter((0..1001).map(|at| format!("{at}:1"))).join(",");
+    for (zeros, cause) in [
+        ("", "OFFSET:LENGTH"),
+        ("1", "OFFSET:LENGTH"),
+        ("2:1,1:1", "out of order"),
+        ("1:18446744073709551615", "out of order"),
+        ("4:1", "after the body's end"),
+        ("0:268435456,268435457:1", "more than 256 MiB"),
+        (&many, "more than 1,000"),
+    ] {
+        let refusal = gateway.put(&format!("/v1/files/a?zeros={zeros}"), "abc").await;
+        assert_eq!(refusal.problem(), p(400, "bad-parameter"));
+        assert!(refusal.json()["detail"].as_str().unwrap().contains(cause), "{}", refusal.json());
+    }
     assert_eq!(gateway.get("/v1/files/a").await.status, 404);
 }

@@ -1,5 +1,6 @@
 //! History through the HTTP API: versions, the trash, the past of a folder, restores, snapshots and purges.
 
+mod by_cid;
 mod confirming;
 mod folder_renames;
 mod inexact;

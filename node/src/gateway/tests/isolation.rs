@@ -65,6 +65,9 @@ sees GET /v1/trash?prefix=anna/&delimiter=/
 sees GET /v1/files/anna/a?as_of=before
 sees GET /v1/chunks/$CID
 sees GET /ipfs/$CID?format=raw
+does GET /ipfs/$CID
+does GET /v1/cids/$CID
+does GET /v1/cids/$CID?name=anna/a
 sees GET /v1/uploads
 sees GET /v1/uploads/$UPLOAD
 sees GET /v1/snapshots?folder=anna/

@@ -148,3 +148,31 @@ async fn any_after_is_taken() {
         assert_eq!(page.next, None);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_root_is_found_on_both_sides_of_a_batch_and_among_past_versions() {
+    use catalog::by_root::{BATCH_ROWS, RootCursor};
+
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let batch = BATCH_ROWS as u64;
+    let wanted = [1, batch, batch + 1];
+    let live = (1..=batch + 2).map(|number| match wanted.contains(&number) {
+        true => survivor("wanted", number, 1, true),
+        false => survivor(&number.to_string(), number, 1, number != 2),
+    });
+    keep(&store, live.collect()).await;
+    let version = survivor("wanted", 2 * batch, 1, true).version;
+    let past = kepler_catalog::history::PastVersion { version, ends: Vec::new() };
+    write(&store, move |storage| storage.put_past(&past)).await;
+
+    let mut batches = Vec::new();
+    let mut next = Some(RootCursor::START);
+    while let Some(cursor) = next {
+        let found = store.catalog().with_root(chunk("wanted").id(), cursor).await.unwrap();
+        let versions = found.live.iter().chain(found.past.iter().map(|past| &past.version));
+        batches.push(Vec::from_iter(versions.map(|version| version.dot.sequence)));
+        next = found.next;
+    }
+    assert_eq!(batches, [vec![1, batch], vec![batch + 1], vec![2 * batch]]);
+}

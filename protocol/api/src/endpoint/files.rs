@@ -12,6 +12,9 @@ use crate::{self as api, Durability};
 
 pub(super) const BAD_LIMIT: &str = "the parameter limit is not a number from 1 to 1000";
 
+/// The most bytes that the parameter `zeros` adds to one request. They cost its sender nothing.
+pub const MAX_ZERO_BYTES: u64 = 256 << 20;
+
 endpoint! {
     /// Lists files.
     ///
@@ -77,6 +80,8 @@ endpoint! {
         pub name: Name,
         /// The durability level of the write. The default is `quorum`.
         pub durability: Durability,
+        /// Runs of zeros that the body leaves out, as up to 1,000 ascending `OFFSET:LENGTH` separated by commas.
+        pub zeros: Option<String>,
     }
     Put "/v1/files/{name}": Raw => Json<api::Receipt>,
     headers: &[CONTENT_TYPE, ATTRIBUTES, IF_MATCH, IF_ABSENT],
@@ -99,6 +104,8 @@ endpoint! {
         pub size: Option<u64>,
         /// The durability level of the write. The default is `quorum`.
         pub durability: Durability,
+        /// Runs of zeros that the body leaves out, as up to 1,000 ascending `OFFSET:LENGTH` separated by commas.
+        pub zeros: Option<String>,
     }
     Patch "/v1/files/{name}": Raw => Json<api::Receipt>,
     headers: &[CONTENT_TYPE, ATTRIBUTES, KEEP_TAIL, IF_MATCH, IF_ABSENT],
@@ -342,12 +349,28 @@ impl GetChunk {
 }
 
 endpoint! {
-    /// Downloads a raw block, by the rules of an IPFS trustless gateway.
+    /// Finds a current or past version of a file by its CID.
+    ///
+    /// A CID that the caller may not read gets 404, like an unknown one. Share links and public folders get 403.
+    pub struct FindFileByCid {
+        /// The file's root CID.
+        pub cid: ChunkId,
+        /// Finds only the versions of this name.
+        pub name: Option<Name>,
+    }
+    Get "/v1/cids/{cid}": Nothing => Json<api::FileEntry>,
+    success: "One version that the caller may read. A current one comes first.",
+}
+
+endpoint! {
+    /// Downloads a file by its CID, or a raw block by the rules of an IPFS trustless gateway.
+    ///
+    /// For a file, the response is 307 with the `Location` of the version that `GET /v1/cids/{cid}` finds.
     #[derive(Default)]
     pub struct GetIpfsBlock {
-        /// The block's CID.
+        /// The CID of the file or block.
         pub cid: String,
-        /// Must be `raw`, unless the request has `Accept: application/vnd.ipld.raw`.
+        /// `raw` asks for the block, as does `Accept: application/vnd.ipld.raw`.
         pub format: Option<String>,
     }
     Get "/ipfs/{cid}": Nothing => Raw,

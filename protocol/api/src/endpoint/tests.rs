@@ -64,13 +64,16 @@ fn a_target_leaves_out_what_is_absent_and_escapes_the_rest() {
     assert_eq!(GetArchive::default().target(), "/v1/archive/");
     let list = ListFiles { prefix: Some("a b+c&d=é/".to_owned()), limit: Some(3), ..ListFiles::default() };
     assert_eq!(list.target(), "/v1/files?prefix=a%20b%2Bc%26d%3D%C3%A9/&limit=3");
-    let put = PutFile { name: name("a+b/{name} #1?%.txt"), durability: Durability::All };
+    let put = PutFile { name: name("a+b/{name} #1?%.txt"), durability: Durability::All, zeros: None };
     assert_eq!(put.target(), "/v1/files/a+b/%7Bname%7D%20%231%3F%25.txt?durability=all");
     assert_eq!(
         LeaveCluster { cancel: false, fewer_copies: true }.target(),
         "/v1/cluster/leave?fewer_copies=1"
     );
-    assert_eq!(UploadPart { id: "a/{part}".to_owned(), part: 7 }.target(), "/v1/uploads/a%2F%7Bpart%7D/7");
+    assert_eq!(
+        UploadPart { id: "a/{part}".to_owned(), part: 7, zeros: None }.target(),
+        "/v1/uploads/a%2F%7Bpart%7D/7"
+    );
 }
 
 #[test]
@@ -132,7 +135,7 @@ fn a_query_is_read_as_forms_write_it() {
     assert_eq!(parse("/v1/files?prefix=a+b%2B&limit=3&"), Ok(list));
     assert_eq!(parse("/v1/verify?all=0"), Ok(VerifyChunks { all: false }));
     assert_eq!(parse("/healthz?anything=%"), Ok(CheckLiveness));
-    let put = PutFile { name: name("a"), durability: Durability::Quorum };
+    let put = PutFile { name: name("a"), durability: Durability::Quorum, zeros: None };
     assert_eq!(parse("/v1/files/a"), Ok(put));
 }
 
@@ -156,7 +159,10 @@ fn a_refusal_names_the_parameter_and_what_is_valid() {
             parse::<StatFile>("/v1/stat/a?name=b").err(),
             r#"unknown parameter "name": this call accepts no parameters"#,
         ),
-        (parse::<PutFile>("/v1/files/a?x=1").err(), r#"unknown parameter "x": this call accepts durability"#),
+        (
+            parse::<PutFile>("/v1/files/a?x=1").err(),
+            r#"unknown parameter "x": this call accepts durability, zeros"#,
+        ),
         (parse::<PutFile>("/v1/files/a?durability=").err(), "durability must be fast, quorum or all"),
         (parse::<ListFiles>("/v1/files?limit=1&limit=1").err(), "the parameter limit is given twice"),
         (parse::<ListFiles>("/v1/files?limit=%ff").err(), "the query is not percent-encoded UTF-8"),

@@ -166,6 +166,8 @@ endpoint! {
         /// The part's number, from 1 to 10000.
         #[error = "a part number must be from 1 to 10000"]
         pub part: u32,
+        /// Runs of zeros that the body leaves out, as up to 1,000 ascending `OFFSET:LENGTH` separated by commas.
+        pub zeros: Option<String>,
     }
     Put "/v1/uploads/{id}/{part}": Raw => Json<api::UploadPart>,
     success: "The part is stored.",

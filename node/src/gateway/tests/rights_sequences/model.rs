@@ -117,6 +117,14 @@ pub struct Removal {
     pub folders: Vec<FolderId>,
 }
 
+/// A file that was replaced, moved or deleted.
+pub struct FormerFile {
+    pub name: String,
+    pub content: String,
+    /// The folders that it was in.
+    pub folders: Vec<FolderId>,
+}
+
 pub struct Membership {
     pub user: User,
     pub folder: FolderId,
@@ -133,6 +141,7 @@ pub struct Model {
     pub now: usize,
     pub tree: BTreeMap<String, Entry>,
     pub removed: BTreeMap<String, Removal>,
+    pub former_files: Vec<FormerFile>,
     /// The present or last name of every folder.
     pub folder_names: Vec<String>,
     pub ever_shared: BTreeSet<FolderId>,
@@ -236,6 +245,29 @@ impl Model {
         // "A file that moves to a folder that you cannot read appears in your trash."
         let by_fate = if removal.was_moved { Either } else { Yes };
         by_credential.min(by_user).min(by_fate).min(credential.standing)
+    }
+
+    /// Whether the CID of this content leads to a file. "Share links and public folders get 403."
+    pub fn finds_by_cid(&self, id: CredentialId, content: &str) -> Verdict {
+        let credential = &self.credentials[id];
+        if credential.kind.is_link() || id == ANONYMOUS {
+            return No;
+        }
+        let has_content = |entry: &Entry| matches!(entry, Entry::File(stored) if stored == content);
+        let current = self.tree.iter().filter(|(_, entry)| has_content(entry));
+        let deleted = self.removed.iter().filter(|(_, gone)| has_content(&gone.entry));
+        // The model does not follow who sees which other past version. Only a reader of its name or folder can.
+        let former = self.former_files.iter().filter(|file| file.content == content).map(|file| {
+            let is_member = |member: &Membership| {
+                Some(member.user) == credential.user && file.folders.contains(&member.folder)
+            };
+            let is_near =
+                self.may(id, Right::Read, &file.name) != No || self.memberships.iter().any(is_member);
+            if id == TOKEN { Yes } else { Verdict::of(is_near).min(Either).min(credential.standing) }
+        });
+        any(current.map(|(name, _)| self.may(id, Right::Read, name)))
+            .max(any(deleted.map(|(name, _)| self.sees_in_trash(id, name))))
+            .max(any(former))
     }
 
     /// Whether the change feed may tell a link or an anonymous reader this name. Nothing from before it was shared.

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
+use kepler_types::chunk::{ChunkId, Codec};
 use serde_json::Value;
 
 use super::super::client::Answer;
@@ -26,6 +27,8 @@ pub enum Probe {
     Write(Protocol, String),
     /// Deletes the file if that must be refused, and otherwise a scratch file beside it.
     Delete(Protocol, String),
+    /// Fetches this current or former content by its CID.
+    Cid(String),
     Trash,
     /// Reads the change feed from the oldest cursor.
     OldChanges,
@@ -55,6 +58,11 @@ pub fn choose(model: &Model, rng: &mut Rng) -> Vec<(CredentialId, Probe)> {
             let names = if near.is_empty() || rng.bool() { &files } else { &near };
             probes.extend(rng.choice(names).map(|name| probe(protocol, (*name).clone())));
         }
+        let contents = match model.former_files.is_empty() || rng.bool() {
+            true => Vec::from_iter(files.iter().map(|name| content(model, name))),
+            false => Vec::from_iter(model.former_files.iter().map(|file| file.content.as_str())),
+        };
+        probes.extend(rng.choice(contents).map(|content| Probe::Cid(content.to_owned())));
         // A write that succeeds costs as much as many other probes.
         probes.retain(|probe| match probe {
             Probe::Write(_, name) | Probe::Delete(_, name) => {
@@ -123,6 +131,17 @@ impl Probe {
                     return Err(format!("the model says {verdict:?}, and the file is gone: {is_gone}"));
                 }
                 judge(verdict, &answer, &[204])
+            }
+            Self::Cid(content) => {
+                let found = get(&format!("/ipfs/{}", ChunkId::of(Codec::Raw, content.as_bytes()))).await;
+                judge(model.finds_by_cid(id, content), &found, &[307])?;
+                let Some(location) = found.header("location") else { return Ok(()) };
+                let file = get(location).await;
+                if text(&file) == content {
+                    Ok(())
+                } else {
+                    Err(format!("{location} gave {}", describe(&file)))
+                }
             }
             Self::Trash => {
                 let mut shown = names(&get("/v1/trash").await, "files")?;

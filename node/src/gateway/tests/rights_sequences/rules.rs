@@ -3,8 +3,8 @@
 use super::model::Right::{Admin, Read, Share, Write};
 use super::model::Verdict::{Either, No, Yes};
 use super::model::{
-    CredentialId, Entry, FolderId, Kind, Membership, Model, Removal, Right, TOKEN, User, Verdict, all, any,
-    covers, is_folder, parent,
+    CredentialId, Entry, FolderId, FormerFile, Kind, Membership, Model, Removal, Right, TOKEN, User, Verdict,
+    all, any, covers, is_folder, parent,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -314,6 +314,7 @@ impl Model {
         }
         let mut entries = Vec::new();
         for name in self.names_in(target).into_iter().rev() {
+            self.keep_in_history(&name);
             let folders = self.folders_over(&name);
             let entry = self.tree.remove(&name).unwrap();
             self.removed
@@ -328,8 +329,16 @@ impl Model {
         if let Entry::Folder(id) = entry {
             self.folder_names[id] = name.to_owned();
         }
+        self.keep_in_history(name);
         self.removed.remove(name);
         self.tree.insert(name.to_owned(), entry);
+    }
+
+    fn keep_in_history(&mut self, name: &str) {
+        if let Some(Entry::File(content)) = self.tree.get(name) {
+            let folders = self.folders_over(name);
+            self.former_files.push(FormerFile { name: name.to_owned(), content: content.clone(), folders });
+        }
     }
 
     fn ensure_folder(&mut self, name: &str) {
