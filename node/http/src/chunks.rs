@@ -6,7 +6,7 @@
 use ::headers::HeaderMapExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{Endpoint as _, FindFileByCid, GetChunk, GetFile, GetIpfsBlock};
-use kepler_service::{GuardedServices, LiveName, MissingResource, OpenChunk, ReadError};
+use kepler_service::{GuardedServices, MissingResource, OpenChunk, ReadError};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::time::UnixMillis;
 use warp::http::StatusCode;
@@ -42,7 +42,7 @@ pub(crate) async fn get(call: Call, params: GetChunk) -> Result<Response, Failur
 
 pub(crate) async fn find_file(call: Call, params: FindFileByCid) -> Result<api::FileEntry, Failure> {
     let file = call.services.open_by_cid(params.cid, params.name.as_ref()).await?;
-    let entry = file_entry(LiveName { head: file.version, conflicts: file.conflicts });
+    let entry = file_entry(file.version, file.conflicts);
     Ok(entry.ok_or(ReadError::NotFound(MissingResource::Content(params.cid)))?)
 }
 
