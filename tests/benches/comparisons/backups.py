@@ -21,10 +21,10 @@ RESTIC = "restic-current" if shutil.which("restic-current") else "restic"
 BACKUP = "disk"
 
 # A smaller backup would end between two saves.
-BUSY_MIB = max(2 * LARGE_MIB, 32)
-# Saves without a pause would keep a backup that yields to clients from reaching its full speed.
-SAVE_PAUSE_SECONDS = 0.05
-MIN_SAVES = 20
+BUSY_MIB = max(2 * LARGE_MIB, 256)
+# The seconds between two saves. A backup yields to a series, and runs at full speed beside single saves.
+SAVE_PAUSES = {"in a series": 0.02, "now and then": 0.3}
+MIN_SAVES = 10
 MAX_BACKUPS = 20
 
 
@@ -124,9 +124,9 @@ def restic_backups(flags: list[str], turn: Turn) -> Figures:
     yield milliseconds
 
 
-def save(store: Store, turn: Turn) -> float:
+def save(store: Store, turn: Turn, pause: float) -> float:
     """The milliseconds of one put of 4 KiB, after a pause."""
-    time.sleep(SAVE_PAUSE_SECONDS)
+    time.sleep(pause)
     endpoint = store.api(f"v1/files/{turn.name}")
     name = secrets.token_hex(8)
     content = os.urandom(4096)
@@ -134,42 +134,40 @@ def save(store: Store, turn: Turn) -> float:
     return put_seconds * 1000
 
 
-def is_copying(status: dict[str, Any]) -> bool:
-    """A run first derives its keys, and has written nothing by then."""
-    progress = status.get("running")
-    return bool(progress) and progress["bytes"] > 0
+def is_copying(repository: Path) -> bool:
+    """A run first derives its keys, and writes its snapshot last."""
+    return (repository / "data").exists() and not (repository / "snapshots").exists()
 
 
-def saves_during_backup(store: Store, turn: Turn) -> list[float]:
-    """The latencies of the saves that began and ended during one first backup."""
+def saves_during_backup(store: Store, turn: Turn, pause: float) -> list[float]:
+    """The latencies of the saves that ended during one first backup."""
     latencies = []
     deadline = time.monotonic() + PATIENCE_SECONDS
-    with new_backup(store, turn):
+    with new_backup(store, turn) as repository:
         status = backup_status(store)
         while not has_ended(status):
             if time.monotonic() > deadline:
                 raise LoadError(f"the backup did not end: {status}")
-            was_copying = is_copying(status)
-            latency = save(store, turn)
-            status = backup_status(store)
-            if was_copying and is_copying(status):
+            latency = save(store, turn, pause)
+            if is_copying(repository):
                 latencies.append(latency)
+            status = backup_status(store)
         check_snapshot(store, 1, BUSY_MIB)
     return latencies
 
 
-def small_saves(store: Store, turn: Turn) -> Figures:
+def small_saves(pause: float, store: Store, turn: Turn) -> Figures:
     sources = turn.folder / "sources"
     sources.mkdir()
     write_random(sources / "large", BUSY_MIB)
     with stored(store, turn, sources):
         flush(turn.folder)
-        alone = statistics.median(save(store, turn) for _ in range(MIN_SAVES))
+        alone = statistics.median(save(store, turn, pause) for _ in range(MIN_SAVES))
         yield alone
 
         latencies: list[float] = []
         for _ in range(MAX_BACKUPS):
-            latencies += saves_during_backup(store, turn)
+            latencies += saves_during_backup(store, turn, pause)
             if len(latencies) >= MIN_SAVES:
                 break
         else:
@@ -189,10 +187,13 @@ COMPARISONS = [
             PeerProgram("restic", "restic `--compression=off`", (RESTIC, "version"), partial(restic_backups, ["--compression=off"])),
         ],
     ),
-    Comparison(
-        rows=["a small save without a backup", "a small save during a backup", "a small save during a backup, divided by one without"],
-        conditions=f"the median of at least {MIN_SAVES} puts of 4 KiB, {SAVE_PAUSE_SECONDS * 1000:.0f} ms apart; "
-        f"a first backup of {BUSY_MIB:,} MiB",
-        own=small_saves,
+    *(
+        Comparison(
+            rows=[f"a small save {how}: {row}" for row in ("without a backup", "during a backup", "during one, divided by without")],
+            conditions=f"the median of at least {MIN_SAVES} puts of 4 KiB, {pause * 1000:.0f} ms apart; "
+            f"a first backup of {BUSY_MIB:,} MiB to the nodes' own disk",
+            own=partial(small_saves, pause),
+        )
+        for how, pause in SAVE_PAUSES.items()
     ),
 ]

@@ -40,7 +40,8 @@ KEPLER_BIN_DIR=$work/broken BENCH_ROWS=HEAD refuses 'the cluster did not start' 
 # The other rows need programs that may be missing. They run too if those are there.
 features
 for row in 'S3: HEAD' 'S3: a walk' 'history: restore' 'trash: list' 'trash: undelete' 'trash: empty' 'refill a lost disk' \
-  'backup to a disk: first' 'backup to a disk: unchanged' 'a small save during a backup, divided'; do
+  'backup to a disk: first' 'backup to a disk: unchanged' 'a small save in a series: during one' \
+  'a small save now and then: during one'; do
   grep -Eq "^\| ${row}[^|]*\| - \| [0-9][0-9,.]* \|" page.md || fail "the report has no figure for $row"
 done
 rmdir data || fail 'the run left files behind'
