@@ -177,8 +177,8 @@ In /etc/fstab:
   kepler cat archive/part-1 archive/part-2 | tar x")]
     Cat {
         /// The files.
-        #[arg(required = true, value_parser = prefix::name)]
-        names: Vec<Name>,
+        #[arg(required = true, value_parser = prefix::path)]
+        names: Vec<String>,
     },
     /// List files and folders.
     ///

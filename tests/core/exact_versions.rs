@@ -35,7 +35,8 @@ async fn a_cid_fetches_its_content_after_the_file_was_replaced() -> Result<()> {
         kepler put new "kepler:$cid"
         kepler get "$cid" - 2>said | cmp new
         grep -q 'another CID' said
-        kepler get "ipfs://$cid" - | cmp old"#)
+        kepler get "ipfs://$cid" - | cmp old
+        kepler cat "/ipfs/$cid/" | cmp old"#)
     .await
 }
 

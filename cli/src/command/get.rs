@@ -70,7 +70,8 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     if get.recursive {
         return folder(client, output, &get).await;
     }
-    let (name, remote) = version::of_arguments(client, output, &get).await?;
+    let (name, remote) =
+        version::of_argument(client, output, &get.name, get.version.as_deref(), get.cid).await?;
     let base = || names::local(last_segment(name.as_str()).as_bytes());
     let target = match &get.file {
         // Only this very word: a file that is called so has a folder before it, be it `./-`.
@@ -430,9 +431,9 @@ fn describe(done: &DownloadedFile) -> String {
 ///
 /// # Errors
 /// The first failure.
-pub async fn cat(client: &Client, output: &Output, names: &[Name]) -> Result<()> {
-    for name in names {
-        let remote = version::find(client, output, name, None, None).await?;
+pub async fn cat(client: &Client, output: &Output, names: &[String]) -> Result<()> {
+    for argument in names {
+        let (name, remote) = version::of_argument(client, output, argument, None, None).await?;
         stream(client, &remote, Options::default(), &mut std::io::stdout().lock(), &ProgressBar::hidden())
             .await
             .with_context(|| format!("cat {name}"))?;

@@ -10,29 +10,35 @@ use kepler_transfer::{Remote, find_by_cid};
 use serde_json::json;
 
 use super::look_up_file;
-use crate::args::Get;
 
-/// The version that `get` asks for, and the name to show and save it under. For a CID, that is not the node's choice.
-pub async fn of_arguments(client: &Client, output: &Output, get: &Get) -> Result<(Name, Remote)> {
+/// The version that an argument asks for, and the name to show and save it under. For a CID, that is not the node's choice.
+pub async fn of_argument(
+    client: &Client,
+    output: &Output,
+    argument: &str,
+    version: Option<&str>,
+    pinned: Option<ChunkId>,
+) -> Result<(Name, Remote)> {
     // Neither form is a valid name.
-    if let Some(text) = get.name.strip_prefix("/ipfs/").or_else(|| get.name.strip_prefix("ipfs://")) {
+    if let Some(text) = argument.strip_prefix("/ipfs/").or_else(|| argument.strip_prefix("ipfs://")) {
+        let text = text.trim_end_matches('/');
         let cid = text.parse::<ChunkId>().map_err(|error| Failure::Usage(format!("{text:?} is {error}")))?;
-        if get.version.is_some() || get.cid.is_some_and(|pinned| pinned != cid) {
+        if version.is_some() || pinned.is_some_and(|pinned| pinned != cid) {
             bail!(Failure::Usage("a CID names the content: leave out --version and --cid".to_owned()));
         }
         return Ok((parse(text)?, find_by_cid(client, cid, None).await?));
     }
-    let name = parse(&get.name)?;
+    let name = parse(argument)?;
     if name.is_folder() {
-        bail!(Failure::Usage(format!("{name} is a folder: add -r to download its contents")));
+        bail!(Failure::Usage(format!("{name} is a folder: use `kepler get -r` to fetch it")));
     }
-    let remote = find(client, output, &name, get.version.as_deref(), get.cid).await?;
+    let remote = find(client, output, &name, version, pinned).await?;
     Ok((name, remote))
 }
 
 /// The version of `name` that has the `pinned` CID, or else its head. A `version` or a time leaves no choice, so the CID is then
 /// only checked. A name that no file has may be a CID itself.
-pub async fn find(
+async fn find(
     client: &Client,
     output: &Output,
     name: &Name,
