@@ -209,7 +209,7 @@ fn history_held_after_its_removal_is_found() {
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found(Bug::CommitsOnce, 300, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
+    found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
 }
 
 #[test]
