@@ -21,6 +21,9 @@ use tokio::time::Instant;
 /// Over what time it is told how much was used.
 const SECOND: Duration = Duration::from_secs(1);
 
+/// How often a [`ClientYield`] that rests looks at the client load again.
+const RECHECK_CLIENTS: Duration = Duration::from_millis(50);
+
 /// The bound; cheap to clone.
 #[derive(Clone)]
 pub struct Throttle {
@@ -172,10 +175,19 @@ impl ClientYield {
         Self { throttle, resumed_at: tokio::sync::Mutex::new(Instant::now()) }
     }
 
-    /// Rests for the work that was done since the last call.
+    /// Rests for the work that was done since the last call. The rest gets shorter if the clients leave meanwhile.
     pub async fn after_step(&self) {
         let mut resumed_at = self.resumed_at.lock().await;
-        self.throttle.rest(resumed_at.elapsed()).await;
+        let took = resumed_at.elapsed();
+        let ended_at = Instant::now();
+        loop {
+            let rest = self.throttle.clients().rest(self.throttle.now(), took);
+            let left = rest.saturating_sub(ended_at.elapsed());
+            if left.is_zero() {
+                break;
+            }
+            tokio::time::sleep(left.min(RECHECK_CLIENTS)).await;
+        }
         *resumed_at = Instant::now();
     }
 }
@@ -260,7 +272,13 @@ mod tests {
             rest = rest_after_step().await;
         }
         assert!((step * 2..=step * (REST + 1)).contains(&rest), "a rest is no work: {rest:?}");
-        tokio::time::sleep(SECOND).await;
+
+        for _ in 0..100 {
+            throttle.serves_client();
+            tokio::time::sleep(step).await;
+        }
+        let rest = rest_after_step().await;
+        assert!(rest > Duration::ZERO && rest < SECOND, "it ends once the clients have gone: {rest:?}");
         assert_eq!(rest_after_step().await, Duration::ZERO);
     }
 

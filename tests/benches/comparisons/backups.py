@@ -19,6 +19,8 @@ from stores import run
 # tests/tools/install gives the current release this name, beside the distribution's.
 RESTIC = "restic-current" if shutil.which("restic-current") else "restic"
 BACKUP = "disk"
+# A backup yields to the clients of the last second.
+IDLE_SECONDS = 1
 
 # A smaller backup would end between two saves.
 BUSY_MIB = max(2 * LARGE_MIB, 256)
@@ -99,6 +101,7 @@ def kepler_backups(store: Store, turn: Turn) -> Figures:
     with new_backup(store, turn) as repository:
         wait_until("the repository is created", lambda: has_ended(backup_status(store)))
         with stored(store, turn, sources):
+            time.sleep(IDLE_SECONDS)
             milliseconds, _ = turn.timed(store.kepler, "backup", "run", BACKUP, "--wait")
             first = check_snapshot(store, TREE_FILES + 1, LARGE_MIB)
             if shutil.which(RESTIC):
@@ -180,7 +183,7 @@ def small_saves(pause: float, store: Store, turn: Turn) -> Figures:
 COMPARISONS = [
     Comparison(
         rows=[f"backup to a disk: first, of {TREE_FILES:,} source files and {LARGE_MIB:,} MiB", "backup to a disk: unchanged"],
-        conditions="`kepler backup run --wait` reads the cluster, and restic local files",
+        conditions="`kepler backup run --wait` reads an idle cluster, and restic local files",
         own=kepler_backups,
         programs=[
             PeerProgram("restic", "restic", (RESTIC, "version"), partial(restic_backups, [])),
