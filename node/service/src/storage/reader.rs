@@ -14,13 +14,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::FuturesOrdered;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use kepler_base::tasks::Tasks;
 use kepler_net::swarm;
 use kepler_replication::chunks::{Chunks, LeafBytes, RetrievedLeaf, Unavailable};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::manifest::{Node, Walk};
+use kepler_types::record::MAX_BODY_BYTES;
 use kepler_types::version::{Content, Dot, Version};
 use sync_wrapper::SyncStream;
 use tokio::sync::mpsc;
@@ -110,6 +111,21 @@ impl Reader {
             Some(leaf) if leaf.id == id => self.open_chunk(id).await,
             _ => Err(not_found()),
         }
+    }
+
+    /// The body of a record. A small one is no client load, or a backup would yield to the polls of its own status.
+    pub async fn read_record(self: &Arc<Self>, content: &Content, dot: Dot) -> Result<Vec<u8>, ReadError> {
+        let size = content.size.min(MAX_BODY_BYTES as u64);
+        if content.root.codec() == Codec::Raw && size <= SMALL_BYTES as u64 {
+            return Ok(self
+                .chunks
+                .fetch_sized(content.root, Some(size), Some(dot))
+                .await?
+                .into_bytes()
+                .into());
+        }
+        let pieces: Vec<Bytes> = self.read_range(content, dot, 0..size).try_collect().await?;
+        Ok(pieces.concat())
     }
 
     /// The verified bytes of `range` of a file.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{TryStreamExt as _, stream};
+use futures::stream;
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::record;
-use kepler_types::record::{Body, EncodedRecord, MAX_BODY_BYTES, Record, Scan, StoredRecord, Undecodable};
+use kepler_types::record::{Body, EncodedRecord, Record, Scan, StoredRecord, Undecodable};
 use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use tracing::warn;
@@ -263,7 +263,6 @@ impl Records {
         let Some(content) = version.content.as_ref().filter(|content| content.size > 0) else {
             return Ok(Vec::new());
         };
-        let bytes = self.reader.read_range(content, version.dot, 0..content.size.min(MAX_BODY_BYTES as u64));
-        Ok(bytes.try_collect::<Vec<Bytes>>().await?.concat())
+        self.reader.read_record(content, version.dot).await
     }
 }
