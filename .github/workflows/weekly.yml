@@ -27,9 +27,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [extras, full]
-        shard: [1/4, 2/4, 3/4, 4/4]
+        # For `full`, a shard is every eighth of its parts.
+        step: [full]
+        shard: [1/8, 2/8, 3/8, 4/8, 5/8, 6/8, 7/8, 8/8]
         include:
+          - { step: extras, shard: 1/4 }
+          - { step: extras, shard: 2/4 }
+          - { step: extras, shard: 3/4 }
+          - { step: extras, shard: 4/4 }
           - step: programs ports
     steps:
       - uses: actions/checkout@v5

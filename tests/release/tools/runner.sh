@@ -5,7 +5,7 @@ root=$(cd "$(dirname "$0")/../../.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-unset CARGO_TARGET_DIR FULL REPEAT SHARD STRICT T VERBOSE
+unset CARGO_TARGET_DIR FULL PART REPEAT SHARD STRICT T VERBOSE
 
 mkdir -p tests/tools .config
 cp --no-dereference "$root"/tests/tools/{clippy,run,rustc,rustdoc,wrap} tests/tools/
