@@ -4,7 +4,8 @@
   BENCH_SCALE    multiplies all sizes (1); it may be a fraction, such as 0.1
   BENCH_ROUNDS   how often the systems take turns (3)
   BENCH_ROWS     a regular expression: only these rows, and those that come before them in the same turn
-  BENCH_SYSTEMS  the peers (minio weed restic vipsthumbnail rclone); `garage` may be added, and `kepler` alone measures none
+  BENCH_SYSTEMS  the peers (minio weed restic vipsthumbnail rclone); `garage` may be added, and `kepler` alone measures none.
+                 Garage is the only peer of the `compression` rows.
 
 KEPLER_BIN_DIR, BENCH_EARLIER and BENCH_DIR work as in `tests/benches/rivals`. The report names each program that is missing.
 With micromamba, the stores, restic, rclone, mc and s5cmd are installed. tests/tools/install adds aws, cjpeg and Chromium, and
@@ -24,7 +25,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from clients import LoadError
-from comparisons import backups, browsing, history, protocols, refill
+from comparisons import backups, browsing, compression, history, protocols, refill
 from comparisons.common import SCALE, Comparison, Figures, Store, Turn, Unsupported
 from rounds import ROUNDS, in_turns, is_chosen, print_table, ratio, spread
 from stores import SYSTEMS, System, run, scratch_folder, start_kepler
@@ -40,6 +41,8 @@ STAGES = [
     (KEPLER, [*protocols.ON_COPIES, *history.COMPARISONS, *browsing.COMPARISONS]),
     (replace(KEPLER, start=partial(start_kepler, is_s3=True, is_coded=True)), [protocols.MULTIPART]),
     (KEPLER, [refill.COMPARISON]),
+    (KEPLER, compression.SPACE),
+    (KEPLER, compression.TRANSFERS),
     (replace(KEPLER, start=partial(start_kepler, is_s3=True, has_backups=True)), backups.COMPARISONS),
 ]
 
@@ -60,7 +63,8 @@ class Row:
 
 @dataclass
 class Results:
-    rows: dict[str, Row] = field(default_factory=dict)
+    times: dict[str, Row] = field(default_factory=dict)
+    costs: dict[str, Row] = field(default_factory=dict)
     has_own_failure: bool = False
 
 
@@ -172,31 +176,47 @@ def measure(comparison: Comparison, loads: dict[str, Load], inputs: Path, result
                 print(f"{comparison.rows[0]}: {system}: {figures}; the turn took {time.monotonic() - began:.1f} s", file=sys.stderr)
     for index, title in enumerate(comparison.rows[:count]):
         by_system = {system: [turn[index] for turn in turns] for system, turns in rounds.items()}
-        results.rows[title] = Row(comparison.conditions if index == 0 else "as above", by_system)
+        table = results.costs if title in comparison.cost_rows else results.times
+        is_first_in_table = table.keys().isdisjoint(comparison.rows)
+        table[title] = Row(comparison.conditions if is_first_in_table else "as above", by_system)
 
 
-def cells(row: Row) -> dict[str, str]:
+def cells(row: Row, is_cost: bool) -> dict[str, str]:
     """A row's cells, by column."""
-    own = row.figures.get(OWN)
+
+    def compared_with(other: list[float]) -> str:
+        return ratio(own, other) if is_cost else ratio(other, own)
+
+    quotient = "cost" if is_cost else "rate"
+    own = row.figures.get(OWN, [])
     peers = {system: figures for system, figures in row.figures.items() if system not in (OWN, EARLIER)}
     ranking = sorted(peers, key=lambda system: statistics.median(peers[system]))
-    times = [f"{system}: {spread(peers[system])}" for system in ranking]
+    ranked = [f"{system}: {spread(peers[system])}" for system in ranking]
     columns = {
-        "rate to the best peer": ratio(peers[ranking[0]], own) if ranking else "-",
+        f"{quotient} to the best peer": compared_with(peers[ranking[0]]) if ranking else "-",
         OWN: spread(own),
-        "the peers, best first": "; ".join(times) or "-",
+        "the peers, best first": "; ".join(ranked) or "-",
     }
     if len(KEPLER.builds()) > 1:
         columns[EARLIER] = spread(row.figures.get(EARLIER))
-        columns["rate to the earlier build"] = ratio(row.figures.get(EARLIER, []), own)
+        columns[f"{quotient} to the earlier build"] = compared_with(row.figures.get(EARLIER, []))
     return columns | {"conditions": row.conditions}
 
 
-def report(rows: dict[str, Row]) -> None:
+def report(results: Results) -> None:
     print("\nTimes are in milliseconds: the median, and the lowest and highest round. A rate is the other system's time divided by")
     print("that of KeplerFS in the same round, so KeplerFS is slower below 1. All settings are defaults unless the row names them.")
-    print("Every result is checked after the clock has stopped.\n")
-    table = {title: cells(row) for title, row in rows.items()}
+    print("Every result is checked after the clock has stopped.")
+    if results.times:
+        print_rows(results.times, is_cost=False)
+    if results.costs:
+        print("\nCosts are in the row's unit. KeplerFS's cost is divided by the other system's, so KeplerFS needs more above 1.")
+        print_rows(results.costs, is_cost=True)
+
+
+def print_rows(rows: dict[str, Row], is_cost: bool) -> None:
+    print()
+    table = {title: cells(row, is_cost) for title, row in rows.items()}
     labels = list(next(iter(table.values())))
     print_table(labels, {title: list(columns.values()) for title, columns in table.items()})
 
@@ -222,9 +242,9 @@ def main() -> None:
                         measure(comparison, loads_of(comparison, kepler, clusters), inputs, results)
                     else:
                         print(f"- left out: {comparison.rows[0]}")
-    if not results.rows:
+    if not results.times and not results.costs:
         sys.exit("nothing was measured: check BENCH_ROWS")
-    report(results.rows)
+    report(results)
     if results.has_own_failure:
         sys.exit("a load on KeplerFS failed")
 

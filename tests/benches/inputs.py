@@ -1,11 +1,22 @@
 """Files for the benchmarks to store. Each has bytes of its own, so that no store can deduplicate it."""
 
+import io
 import os
+import random
+import tarfile
+from datetime import datetime, timedelta
+from functools import cache
 from pathlib import Path
 
 from stores import run
 
 CHECKOUT = Path(__file__).parents[2]
+
+# Larger than any store's chunk, so that a compressor never sees the sample repeat.
+DUMP_SAMPLE_BYTES = 16 << 20
+# Smaller than any store's chunk, so that each chunk has a mark.
+MARK_INTERVAL_BYTES = 64 << 10
+MARK_BYTES = 8
 
 
 def flush(folder: Path) -> None:
@@ -28,3 +39,57 @@ def source_tree(folder: Path, count: int) -> Path:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes((CHECKOUT / names[index]).read_bytes() + os.urandom(8).hex().encode())
     return folder
+
+
+def sql_dump(size: int) -> bytes:
+    """zstd at level 1 shrinks it to about 15 %."""
+    return unique_content(dump_sample(), size)
+
+
+def programs_tar(size: int) -> bytes:
+    """A tar of this machine's programs. The random marks damage it, so it cannot be unpacked."""
+    return unique_content(programs_sample(size), size)
+
+
+def unique_content(sample: bytes, size: int) -> bytes:
+    """Repeats or cuts `sample` to `size`, and overwrites a few bytes of each chunk with a random mark."""
+    content = bytearray()
+    while len(content) < size:
+        content += memoryview(sample)[: size - len(content)]
+    for offset in range(0, size - MARK_BYTES + 1, MARK_INTERVAL_BYTES):
+        content[offset : offset + MARK_BYTES] = os.urandom(MARK_BYTES)
+    return bytes(content)
+
+
+@cache
+def dump_sample() -> bytes:
+    """The orders of a shop, as `pg_dump --column-inserts` writes them."""
+    chance = random.Random(1)
+    cities = ["Amsterdam", "Berlin", "Lisbon", "London", "Madrid", "Oslo", "Paris", "Prague", "Rome", "Vienna"]
+    states = ["delivered"] * 7 + ["paid", "shipped", "cancelled"]
+    created = datetime(2024, 1, 1)
+    order = 1_000_000
+    dump = bytearray()
+    while len(dump) < DUMP_SAMPLE_BYTES:
+        order += 1
+        created += timedelta(seconds=chance.randrange(90))
+        customer = chance.randrange(50_000)
+        dump += (
+            "INSERT INTO public.orders (id, customer_id, email, city, state, total, payment, created_at) VALUES "
+            f"({order}, {customer}, 'customer{customer}@example.com', '{cities[customer % len(cities)]}', "
+            f"'{chance.choice(states)}', {chance.randrange(50_000) / 100:.2f}, '{chance.randbytes(6).hex()}', '{created}');\n"
+        ).encode()
+    return bytes(dump)
+
+
+@cache
+def programs_sample(size: int) -> bytes:
+    """A tar of /usr/bin that ends with the first program beyond `size`."""
+    sample = io.BytesIO()
+    with tarfile.open(fileobj=sample, mode="w") as archive:
+        for path in sorted(Path("/usr/bin").iterdir()):
+            if sample.tell() >= size:
+                break
+            if path.is_file() and os.access(path, os.R_OK):
+                archive.add(path)
+    return sample.getvalue()

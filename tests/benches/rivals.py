@@ -100,8 +100,7 @@ class Cluster:
         return statistics.mean(int(re.search(r"\nwrite_bytes: (\d+)", text)[1]) for text in counters)
 
     def peak_memory(self) -> Figures:
-        lines = [line for pid in self.nodes.pids() for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
-        return {"mib": max(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024}
+        return {"mib": self.nodes.peak_memory_mib()}
 
     def evict(self) -> None:
         """Drops the nodes' files from the page cache."""

@@ -48,8 +48,11 @@ def spread(values: list[float] | None) -> str:
 
 
 def ratio(ours: list[float], theirs: list[float] | None) -> str:
-    """Compares round by round, which cancels slow changes of the machine's speed."""
-    return spread([own / other for own, other in zip(ours, theirs or [], strict=False)])
+    """Compares round by round, which cancels slow changes of the machine's speed.
+
+    A round whose divisor is 0 is left out: a short load may use less CPU time than one clock tick.
+    """
+    return spread([own / other for own, other in zip(ours, theirs or [], strict=False) if other != 0])
 
 
 def print_table(labels: list[str], rows: dict[str, list[str]]) -> None:

@@ -22,6 +22,7 @@ LOOPBACK = "127.0.0.1"
 # Empty unless the run has a network namespace of its own.
 PRIVATE_ADDRESS = os.environ["PRIVATE_ADDRESS"]
 START_SECONDS = 180
+STOP_SECONDS = 60
 
 BUCKET = "bench"
 # Garage accepts only keys of this form.
@@ -56,11 +57,16 @@ def scratch_folder() -> Iterator[Path]:
         yield Path(folder)
 
 
+def is_kepler_node(program: str) -> bool:
+    return Path(program).name == "kepler-node"
+
+
 class Nodes:
     """The processes of one cluster, and their files."""
 
     def __init__(self, program: str, folder: Path) -> None:
         self.program = program
+        self.is_kepler = is_kepler_node(program)
         self.folder = folder
         self.processes: list[subprocess.Popen[bytes]] = []
         # The arguments and variables with which each node was started.
@@ -102,6 +108,22 @@ class Nodes:
         arguments, variables = self.launches[NODES[-1]]
         self.spawn(NODES[-1], arguments, variables | further_variables)
 
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Shuts all nodes down cleanly, and starts them again afterwards. It does not wait until they are ready."""
+        for process in self.processes:
+            process.terminate()
+        try:
+            exit_codes = [process.wait(STOP_SECONDS) for process in self.processes]
+        except subprocess.TimeoutExpired as error:
+            raise LoadError(f"a node did not stop in {STOP_SECONDS} s") from error
+        if any(exit_codes):
+            raise LoadError(f"the nodes exited with {exit_codes}")
+        self.processes.clear()
+        yield
+        for node in NODES:
+            self.spawn(node, *self.launches[node])
+
     def kepler(self, endpoint: Endpoint, *arguments: str) -> str:
         """Runs the client of the nodes' own build."""
         client = str(Path(self.program).with_name("kepler"))
@@ -115,6 +137,16 @@ class Nodes:
     def cpu_seconds(self) -> float:
         stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids()]
         return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
+    def peak_memory_mib(self) -> float:
+        """The largest resident size that any node has had since its start."""
+        lines = [line for pid in self.pids() for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
+        return max(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024
+
+    def bytes_on_disk(self) -> int:
+        """The allocated blocks of all nodes' files and folders, without their logs."""
+        paths = [path for node in NODES for path in self.home(node).rglob("*") if path != self.home(node) / "log"]
+        return sum(path.lstat().st_blocks * 512 for path in paths)
 
 
 def slow_disk(folder: Path, delay_ms: int) -> dict[str, str]:
@@ -230,10 +262,23 @@ def start_weed(nodes: Nodes, is_s3: bool = False, has_fsync: bool = False) -> En
     return s3 if is_s3 else Endpoint(LOOPBACK, 9301, f"buckets/{BUCKET}")
 
 
-def start_garage(nodes: Nodes, has_fsync: bool = False) -> Endpoint:
-    def garage(node: int, *arguments: str) -> str:
-        return run([nodes.program, "-c", str(nodes.home(node) / "garage.toml"), *arguments]).strip()
+def run_garage(nodes: Nodes, node: int, *arguments: str) -> str:
+    return run([nodes.program, "-c", str(nodes.home(node) / "garage.toml"), *arguments]).strip()
 
+
+def connect_garage(nodes: Nodes) -> dict[int, str]:
+    """Connects each node to the others, and returns their addresses. A young cluster needs that again after a restart."""
+    peers = {}
+    for node in NODES:
+        nodes.wait_for(run_garage, nodes, node, "status")
+        peers[node] = run_garage(nodes, node, "node", "id", "-q")
+        for earlier in range(1, node):
+            run_garage(nodes, earlier, "node", "connect", peers[node])
+    return peers
+
+
+def start_garage(nodes: Nodes, has_fsync: bool = False) -> Endpoint:
+    garage = partial(run_garage, nodes)
     for node in NODES:
         settings = {
             "metadata_dir": str(nodes.home(node) / "meta"),
@@ -249,11 +294,7 @@ def start_garage(nodes: Nodes, has_fsync: bool = False) -> Endpoint:
         }
         (nodes.home(node) / "garage.toml").write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items()))
         nodes.spawn(node, ["-c", "garage.toml", "server"], {})
-    for node in NODES:
-        nodes.wait_for(garage, node, "status")
-        peer = garage(node, "node", "id", "-q")
-        for earlier in range(1, node):
-            garage(earlier, "node", "connect", peer)
+    for node, peer in connect_garage(nodes).items():
         nodes.wait_for(garage, 1, "layout", "assign", "-z", f"zone{node}", "-c", "100G", peer.partition("@")[0])
     garage(1, "layout", "apply", "--version", "1")
     nodes.wait_for(garage, 1, "key", "import", "--yes", KEY, SECRET)
@@ -274,7 +315,7 @@ class System:
 
     @property
     def is_kepler(self) -> bool:
-        return Path(self.program).name == "kepler-node"
+        return is_kepler_node(self.program)
 
     @contextmanager
     def running(self) -> Iterator[tuple[Nodes, Endpoint]]:

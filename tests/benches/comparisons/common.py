@@ -164,6 +164,8 @@ class Comparison:
     programs: Sequence[PeerProgram] = ()
     # The programs without which no system can take part.
     needs: Sequence[VersionCommand] = ()
+    # Those of `rows` whose figures are not times but costs, such as space or memory. Their titles name the unit.
+    cost_rows: Sequence[str] = ()
 
 
 def files_of(folder: Path, prefix: str) -> Files:
