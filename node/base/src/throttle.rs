@@ -80,11 +80,15 @@ impl Throttle {
         done
     }
 
-    /// Where many clients are served, what took so long is followed by a rest.
+    /// Where many clients are served, what took so long is followed by a rest. It gets shorter if the clients leave meanwhile.
     pub async fn rest(&self, took: Duration) {
-        let rest = self.clients().rest(self.now(), took);
-        if !rest.is_zero() {
-            tokio::time::sleep(rest).await;
+        let began = Instant::now();
+        loop {
+            let left = self.clients().rest(self.now(), took).saturating_sub(began.elapsed());
+            if left.is_zero() {
+                return;
+            }
+            tokio::time::sleep(left.min(RECHECK_CLIENTS)).await;
         }
     }
 
@@ -175,19 +179,10 @@ impl ClientYield {
         Self { throttle, resumed_at: tokio::sync::Mutex::new(Instant::now()) }
     }
 
-    /// Rests for the work that was done since the last call. The rest gets shorter if the clients leave meanwhile.
+    /// Rests for the work that was done since the last call.
     pub async fn after_step(&self) {
         let mut resumed_at = self.resumed_at.lock().await;
-        let took = resumed_at.elapsed();
-        let ended_at = Instant::now();
-        loop {
-            let rest = self.throttle.clients().rest(self.throttle.now(), took);
-            let left = rest.saturating_sub(ended_at.elapsed());
-            if left.is_zero() {
-                break;
-            }
-            tokio::time::sleep(left.min(RECHECK_CLIENTS)).await;
-        }
+        self.throttle.rest(resumed_at.elapsed()).await;
         *resumed_at = Instant::now();
     }
 }

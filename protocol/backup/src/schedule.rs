@@ -174,6 +174,9 @@ pub struct State {
     #[n(17)]
     #[cbor(default, skip_if = "is_default")]
     pub is_on_data_disk: bool,
+    /// The token of the last request of an admin.
+    #[n(18)]
+    pub last_request: Option<u64>,
 }
 
 /// The settings after an admin's change. They are part of the state, so no task can be claimed with outdated ones.
@@ -271,6 +274,15 @@ impl State {
             .copied()
             .or(prunes.then_some(BackupTask::Prune))
             .or(runs.then_some(BackupTask::Run))
+    }
+
+    /// Asks for a task, unless the request with this random `token` was applied already. An update is repeated if a runner
+    /// claims the task between its two writes.
+    pub fn request_once(self, task: BackupTask, token: u64) -> Self {
+        if self.last_request == Some(token) {
+            return self;
+        }
+        Self { last_request: Some(token), ..self.request(task) }
     }
 
     /// Asks for a task.

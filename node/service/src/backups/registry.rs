@@ -140,7 +140,8 @@ impl Backups {
         if task == BackupTask::Prune && backup.append_only {
             return Err(AdminError::Conflict(format!("the backup {name} is append-only")));
         }
-        let queue = move |state: State| (!state.is_paused).then(|| state.request(task));
+        let token = u64::from_le_bytes(random::bytes()?);
+        let queue = move |state: State| (!state.is_paused).then(|| state.request_once(task, token));
         let state = self.change(&backup, Box::new(queue)).await?;
         if state.is_paused {
             return Err(AdminError::Conflict(format!(

@@ -17,6 +17,7 @@ use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::Progress;
 use kepler_types::record;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -51,7 +52,8 @@ struct Job {
 impl Backups {
     /// The worker that runs the backups for which this node is responsible.
     pub(crate) fn worker(self: Arc<Self>) -> impl Worker {
-        Runner { backups: self, jobs: BTreeMap::new(), unrecorded: BTreeSet::new() }
+        let state_changed = self.handles.store.meters().touched.watch(record::prefix_of::<State>());
+        Runner { backups: self, state_changed, jobs: BTreeMap::new(), unrecorded: BTreeSet::new() }
     }
 }
 
@@ -59,6 +61,8 @@ impl Backups {
 /// that state.
 struct Runner {
     backups: Arc<Backups>,
+    /// Notified when any node has queued or cancelled a task.
+    state_changed: Arc<Notify>,
     /// The running job of each backup.
     jobs: BTreeMap<String, RunningJob>,
     /// The backups whose last job could not record its outcome, and is therefore repeated.
@@ -91,7 +95,10 @@ impl Worker for Runner {
     }
 
     async fn wait(&mut self) {
-        self.backups.handles.store.activity().pause(LOOK_EVERY).await;
+        tokio::select! {
+            () = self.backups.handles.store.activity().pause(LOOK_EVERY) => {}
+            () = self.state_changed.notified() => {}
+        }
     }
 }
 

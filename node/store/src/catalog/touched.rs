@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kepler_types::name::Name;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 const MAX_NAMES: usize = 16_384;
 
@@ -19,6 +20,8 @@ struct Latest {
     names: VecDeque<Name>,
     /// How many names were dropped from the front.
     dropped: u64,
+    /// See [`TouchedNames::watch`].
+    watchers: Vec<(String, Arc<Notify>)>,
 }
 
 impl TouchedNames {
@@ -30,9 +33,21 @@ impl TouchedNames {
         Some(latest.names.iter().skip(skipped).cloned().collect())
     }
 
+    /// Is notified after each commit that changes a name with this prefix. A watch lasts as long as the store.
+    pub fn watch(&self, prefix: String) -> Arc<Notify> {
+        let changed = Arc::new(Notify::new());
+        self.0.lock().watchers.push((prefix, changed.clone()));
+        changed
+    }
+
     pub(crate) fn extend(&self, mut names: Vec<Name>) {
         names.dedup();
         let mut latest = self.0.lock();
+        for (prefix, changed) in &latest.watchers {
+            if names.iter().any(|name| name.as_str().starts_with(prefix)) {
+                changed.notify_one();
+            }
+        }
         for name in names {
             if latest.names.len() == MAX_NAMES {
                 latest.names.pop_front();
@@ -55,6 +70,16 @@ mod tests {
             let names: Vec<Name> = (0..count).map(|number| number.to_string().parse().unwrap()).collect();
             touched.extend(names.clone());
             assert_eq!(touched.since(&mut position), (count <= MAX_NAMES).then_some(names));
+        }
+    }
+
+    #[test]
+    fn a_watch_is_notified_only_of_its_prefix_and_also_between_two_waits() {
+        let touched = TouchedNames::default();
+        let changed = touched.watch("a/".to_owned());
+        for (name, is_watched) in [("b/1", false), ("a/1", true), ("a", false)] {
+            touched.extend(vec!["c".parse().unwrap(), name.parse().unwrap()]);
+            assert_eq!(futures::FutureExt::now_or_never(changed.notified()).is_some(), is_watched, "{name}");
         }
     }
 }

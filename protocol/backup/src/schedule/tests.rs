@@ -109,6 +109,13 @@ fn a_task_is_taken_over_when_its_holder_is_down_or_silent() {
 }
 
 #[test]
+fn a_request_that_is_repeated_after_its_task_was_claimed_queues_no_second_run() {
+    let claimed = State::default().request_once(Run, 7).claim(1, lease(1, Run, 0)).unwrap();
+    assert_eq!(claimed.clone().request_once(Run, 7), claimed);
+    assert_eq!(claimed.request_once(Run, 8).queued, [Run], "another request");
+}
+
+#[test]
 fn a_cancelled_run_loses_its_lease_and_waits_for_a_period_or_a_request() {
     let backup = backup(true);
     let (idle, _) = play(&backup, 5, 0, 0);
