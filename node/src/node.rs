@@ -360,6 +360,7 @@ impl Disk {
             data_dir: config.node.data_dir.clone(),
             chunk_dirs: config.node.chunk_dirs.clone(),
             min_free: config.storage.min_free,
+            compresses: config.storage.compresses,
             capacity: config.node.capacity,
             repair_delay: config.timing.repair_delay,
             promise: config.timing.promise,

@@ -73,9 +73,16 @@ fn text(Report { summary, health, cluster, status, shows_usage, quotas }: &Repor
             history.map(|bytes| format!("; past versions take {}", size(bytes))).unwrap_or_default();
         lines.push(format!("space   {} used, {} free{history}", size(space.used), size(space.free)));
     }
+    lines.extend(compression_saving(cluster).map(|saving| format!("        {saving}")));
     lines.extend(missing_safeguards(health));
     lines.push(format!("\n{}", member_table(cluster, summary.as_ref(), status.id, *shows_usage)));
     lines.join("\n")
+}
+
+/// `None` if compression saves nothing, or the caller may not see the usage.
+fn compression_saving(cluster: &Cluster) -> Option<String> {
+    let saved: u64 = cluster.members.iter().filter_map(|member| member.saved).sum();
+    (saved > 0).then(|| format!("Compression saves {} on all machines together.", size(saved)))
 }
 
 /// Only an admin learns the counts.

@@ -256,6 +256,12 @@ pub trait ChunkSink: Send {
     /// that instead of the hash.
     fn expect_checksum(&mut self, _checksum: u64) {}
 
+    /// Offers the chunk's [compressed](kepler_chunks::compression) frames, before the first piece. If it returns `true`, each
+    /// piece is one frame.
+    fn expect_frames(&mut self) -> bool {
+        false
+    }
+
     /// Takes the next piece, of 256 KiB or, at the end, less.
     ///
     /// It should return as soon as a bounded queue to a blocking writer has room, so that hashing and

@@ -299,6 +299,7 @@ impl Cluster {
                 zone: member.metadata.zone.clone(),
                 capacity: member.metadata.capacity,
                 used: heard.load.used,
+                saved: heard.load.saved,
                 version: member.metadata.version.clone(),
                 share: view.ring().share(&member.id),
                 last_seen: last_heard.get(&member.id).copied(),

@@ -659,7 +659,10 @@ impl GuardedServices {
         let mut cluster = self.services.cluster.members().await;
         // Changes in usage reveal how much other callers store.
         if !self.caller.may_all(Right::Read, "") {
-            cluster.members.iter_mut().for_each(|member| member.used = 0);
+            for member in &mut cluster.members {
+                member.used = 0;
+                member.saved = None;
+            }
             cluster.space = None;
         }
         cluster

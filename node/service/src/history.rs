@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
+use kepler_chunks::compression::StoredSize;
 use kepler_records::history::folder_moves::FolderMoves;
 use kepler_records::previewed::PreviewedWrites;
 
@@ -100,6 +101,8 @@ pub struct History {
     past: Arc<Past>,
     /// See [`size`].
     estimated_bytes: parking_lot::Mutex<Option<u64>>,
+    /// The pieces on this node that only past versions need, at the last count.
+    own_size: parking_lot::Mutex<StoredSize>,
 }
 
 impl History {
@@ -112,6 +115,7 @@ impl History {
             past: storage.past.clone(),
             purges: Purges(storage.clone()),
             estimated_bytes: None.into(),
+            own_size: StoredSize::default().into(),
         }
     }
 

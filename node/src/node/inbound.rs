@@ -297,6 +297,10 @@ impl swarm::ChunkSink for PeerChunkSink {
         self.incoming.expect_checksum(checksum);
     }
 
+    fn expect_frames(&mut self) -> bool {
+        self.incoming.expect_frames()
+    }
+
     async fn write(&mut self, piece: Bytes) -> Result<(), Refusal> {
         self.incoming.write(piece).await.map_err(refuse)
     }

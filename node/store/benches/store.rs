@@ -35,6 +35,7 @@ async fn measure(dir: &std::path::Path, clients: u64, time: Duration, size: usiz
         data_dir: dir.join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        compresses: true,
         promise: PROMISE,
         repair_delay: Duration::from_secs(30),
         capacity: None,

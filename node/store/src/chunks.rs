@@ -30,6 +30,7 @@ use std::time::Duration;
 use kepler_api::DiskId;
 use kepler_base::clock::{wall_clock, wall_millis};
 use kepler_base::entry::Entry;
+use kepler_chunks::compression::{self, StoredSize};
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::sliced::SlicedChunk;
@@ -54,7 +55,7 @@ use crate::database::schema::in_snapshot;
 use crate::disks::set::Claim;
 use crate::disks::space::Space;
 use crate::error::{DatabaseError, ReadError, WriteError};
-use crate::threads::joined;
+use crate::threads::{blocking, joined};
 
 /// For this long after it arrived or was hashed, a copy gets a new reference without being read. The scrub is far more frequent.
 const TRUSTED_FOR: Duration = Duration::from_secs(30 * 86_400);
@@ -67,6 +68,8 @@ pub(crate) const UNREADABLE: i64 = 0;
 pub struct HeldChunk {
     /// Bytes.
     pub size: u64,
+    /// The room that it takes, after compression.
+    pub on_disk: u64,
     /// When it was last checked, on arrival or by hashing it since, by the wall clock.
     pub verified_at: Option<UnixMillis>,
     /// Whether its last read failed. Readers still try it, but repair does not count it.
@@ -79,11 +82,18 @@ pub struct HeldChunk {
     pub(crate) disk: DiskId,
 }
 
+impl HeldChunk {
+    pub(crate) const fn stored_size(&self) -> StoredSize {
+        StoredSize { plain: self.size, on_disk: self.on_disk }
+    }
+}
+
 fn held_at_0(row: &Row<'_>) -> Result<HeldChunk, DatabaseError> {
     let (packed, disk): (Option<i64>, _) = (row.get(2)?, DiskId(row.get(3)?));
     let is_unreadable = row.get::<_, Option<i64>>(1)? == Some(UNREADABLE);
     Ok(HeldChunk {
         size: unsigned_at(row, 0)?,
+        on_disk: unsigned_at(row, 4)?,
         verified_at: time_at(row, 1)?.filter(|_| !is_unreadable),
         is_unreadable,
         in_file: packed.is_none(),
@@ -94,7 +104,7 @@ fn held_at_0(row: &Row<'_>) -> Result<HeldChunk, DatabaseError> {
 
 /// A chunk that is stored here; `None` where it is not, or is being deleted.
 pub(crate) fn find(db: &Connection, id: &ChunkId) -> Result<Option<HeldChunk>, DatabaseError> {
-    let sql = "SELECT size, verified_at, packed, disk FROM chunks WHERE id = ?1 AND gone = 0";
+    let sql = "SELECT size, verified_at, packed, disk, size - saved FROM chunks WHERE id = ?1 AND gone = 0";
     one(db, sql, [id.to_string()], held_at_0)
 }
 
@@ -141,11 +151,42 @@ pub(crate) fn insert_row(
     Ok(inserted > 0)
 }
 
+/// Inserts the row of a file that was found on a disk, unless its chunk has one. Returns whether it did.
+pub(crate) fn insert_found_file(
+    db: &Connection,
+    id: &ChunkId,
+    disk: DiskId,
+    size: StoredSize,
+    recovered: bool,
+) -> Result<bool, DatabaseError> {
+    let is_new = insert_row(db, id, size.plain, None, recovered, &[])?;
+    if is_new && !is_as_inserted(disk, size) {
+        set_file(db, id, disk, size)?;
+    }
+    Ok(is_new)
+}
+
+/// Whether a new row already describes this file: a plain one in the data directory.
+fn is_as_inserted(disk: DiskId, size: StoredSize) -> bool {
+    disk == DiskId::DATA_DIR && size.saved() == 0
+}
+
+/// Like [`set_disk`], and records the size of that file.
+pub(crate) fn set_file(
+    db: &Connection,
+    id: &ChunkId,
+    disk: DiskId,
+    size: StoredSize,
+) -> Result<Option<DiskId>, DatabaseError> {
+    blobs::rows::set_size(db, &id.to_string(), size)?;
+    set_disk(db, id, disk)
+}
+
 /// Places a chunk's file on `disk`, where it is durable. Returns the disk whose file of this chunk is superfluous after the
 /// commit: the previous one, or `disk` itself if the chunk is packed or has no row.
 pub(crate) fn set_disk(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<Option<DiskId>, DatabaseError> {
     let text = id.to_string();
-    let sql = "SELECT disk, size FROM chunks WHERE id = ?1 AND packed ISNULL";
+    let sql = "SELECT disk, size - saved FROM chunks WHERE id = ?1 AND packed ISNULL";
     let found = one(db, sql, [&text], |row| Ok((DiskId(row.get(0)?), row.get::<_, i64>(1)?)))?;
     let Some((before, size)) = found else { return Ok(Some(disk)) };
     if before == disk {
@@ -235,6 +276,15 @@ impl StoredChunks {
     pub async fn put(&self, chunk: Chunk, dots: &[Dot]) -> Result<(), WriteError> {
         let entry = Entry { chunk, dots: dots.to_vec(), recovered: false };
         self.put_all(vec![entry]).await.pop().expect("one answer for each")
+    }
+
+    /// Gives a chunk its compressed frames, if this node compresses and the chunk's sample shrinks.
+    pub async fn compress(&self, chunk: &mut SlicedChunk) {
+        if self.blobs.compresses() && chunk.frames().is_none() && compression::is_worthwhile(chunk.slices()) {
+            let plain = chunk.clone();
+            let frames = blocking(move || compression::compress(plain.slices()).collect()).await;
+            chunk.set_frames(frames);
+        }
     }
 
     /// Like [`StoredChunks::put`]. A large chunk is written from its slices.
@@ -359,11 +409,11 @@ impl StoredChunks {
         let store = self.clone();
         let write = move || -> Result<DurableFile, WriteError> {
             // A file without a row may not be durable, so it is written again.
-            if (store.blobs.disks().has_others() || store.blobs.exists(&id, None, DiskId::DATA_DIR, size))
+            if (store.blobs.disks().has_others() || store.blobs.file_state(&id, DiskId::DATA_DIR).is_some())
                 && let Some(held) = store.db.read_now(|db| find(db, &id))?
-                && store.blobs.is_same_file(&chunk, held.disk)
+                && let Some(size) = store.blobs.size_if_same(&chunk, held.disk)
             {
-                return Ok(DurableFile::earlier(held.disk));
+                return Ok(DurableFile::earlier(held.disk, size));
             }
             store.space.on_a_disk(&id, size, |claim| {
                 let mut sink = store.sink_on(claim, id, size, true)?;
@@ -372,12 +422,15 @@ impl StoredChunks {
                 }
                 // A bit may have flipped in memory since the chunk was hashed or coded.
                 sink.expect_checksum(chunk.checksum());
-                sink.write(chunk.slices())?;
+                match chunk.frames() {
+                    Some(frames) => sink.write_frames(frames.iter().cloned())?,
+                    None => sink.write(chunk.slices())?,
+                }
                 store.blobs.finish(sink)
             })
         };
         let (lock, written) = self.blobs.run_locked(&id, write).await;
-        self.enter(lock, id, size, dots, recovered, written?).await
+        self.enter(lock, id, dots, recovered, written?).await
     }
 
     /// Starts to store a chunk whose bytes are still arriving.
@@ -403,7 +456,6 @@ impl StoredChunks {
         &self,
         lock: OwnedMutexGuard<()>,
         id: ChunkId,
-        size: u64,
         dots: Vec<Dot>,
         recovered: bool,
         mut written: DurableFile,
@@ -411,11 +463,11 @@ impl StoredChunks {
         let references = self.references.clone();
         let sums = std::mem::take(&mut written.sums);
         let disk = written.disk;
+        let size = written.size;
         let insert = move |db: &Connection| -> Result<Option<DiskId>, DatabaseError> {
-            let is_new = insert_row(db, &id, size, None, false, &dots)?;
-            // A new row places its chunk in the data directory.
+            let is_new = insert_row(db, &id, size.plain, None, false, &dots)?;
             let superfluous =
-                if is_new && disk == DiskId::DATA_DIR { None } else { set_disk(db, &id, disk)? };
+                if is_new && is_as_inserted(disk, size) { None } else { set_file(db, &id, disk, size)? };
             blobs::note_block_sums(db, &id, &sums)?;
             if recovered {
                 references.doubt(db, &id)?;
@@ -501,7 +553,7 @@ impl StoredChunks {
     /// Whether a chunk's file or pack is known to exist and to be long enough. Blocks.
     fn exists(&self, id: &ChunkId, held: &HeldChunk) -> bool {
         if held.packed < Some(SEALED) {
-            return self.blobs.exists(id, held.packed, held.disk, held.size);
+            return self.blobs.exists(id, held.packed, held.disk, held.stored_size());
         }
         let Ok(Some(BlobLocation::Sealed(place))) = self.db.read_now(|db| stored(db, id)) else {
             return false;
@@ -557,10 +609,10 @@ impl StoredChunks {
     ) -> Result<Vec<(ChunkId, HeldChunk)>, DatabaseError> {
         self.db
             .query(move |db| {
-                let sql = "SELECT size, verified_at, packed, disk, id FROM chunks WHERE id > ?1 AND gone = 0
+                let sql = "SELECT size, verified_at, packed, disk, size - saved, id FROM chunks WHERE id > ?1 AND gone = 0
                  ORDER BY id LIMIT ?2";
                 let after = after.map_or_else(String::new, |id| id.to_string());
-                all(db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 4)?, held_at_0(row)?)))
+                all(db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 5)?, held_at_0(row)?)))
             })
             .await
     }

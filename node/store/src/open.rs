@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use crate::catalog::cluster::find_home;
 use crate::catalog::quotas;
 use crate::chunks::blobs::Blobs;
-use crate::chunks::insert_row;
+use crate::chunks::insert_found_file;
 use crate::chunks::release::finish_deletions;
 use crate::chunks::restored::{self, LockFileNote};
 use crate::database::columns::{meta, saturate, set_meta, unsigned_at};
@@ -54,6 +54,8 @@ pub struct Config {
     pub chunk_dirs: Vec<PathBuf>,
     /// Bytes kept free on each disk: a chunk that would go below is refused.
     pub min_free: u64,
+    /// Whether new chunk files are compressed.
+    pub compresses: bool,
     /// Bytes of chunks held at most: one more is refused. Without it only the disk is a limit.
     pub capacity: Option<u64>,
     /// How long repair waits for a disk that cannot be read.
@@ -117,7 +119,8 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     }
     let suspect = layout.suspect().exists().then(|| "it was found damaged while in use".to_owned());
     let disks = Arc::new(DiskSet::new(layout.clone()));
-    let blobs = Arc::new(Blobs::new(layout.clone(), disks.clone(), meters.sync_seconds.clone()));
+    let blobs =
+        Arc::new(Blobs::new(layout.clone(), disks.clone(), config.compresses, meters.sync_seconds.clone()));
     let watch = Arc::new(DiskWatch::new(layout.clone(), config.node, disks.clone(), config.repair_delay));
     let taken =
         take_over(&config, &layout, &blobs, &watch, noted, suspect).or_else(|error| {
@@ -312,7 +315,7 @@ fn rebuild(blobs: &Blobs, db: &Connection) -> Result<(), OpenError> {
     let mut found = 0;
     blobs.scan(DiskId::DATA_DIR, |id, size| {
         let Some(size) = size() else { return Ok(()) };
-        found += u64::from(insert_row(db, &id, size, None, true, &[])?);
+        found += u64::from(insert_found_file(db, &id, DiskId::DATA_DIR, size, true)?);
         Ok(())
     })?;
     if found > 0 {

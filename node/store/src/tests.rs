@@ -3,6 +3,7 @@
 
 mod adopting;
 mod capacity;
+mod compression;
 mod copies;
 mod damaged;
 mod deleting;
@@ -69,6 +70,7 @@ fn config(dir: &Path) -> Config {
         data_dir: dir.join("data"),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        compresses: true,
         promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,

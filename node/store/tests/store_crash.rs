@@ -21,6 +21,7 @@ fn config(dir: &Path) -> Config {
         data_dir: dir.to_owned(),
         chunk_dirs: Vec::new(),
         min_free: 0,
+        compresses: true,
         promise: PROMISE,
         repair_delay: std::time::Duration::from_secs(30),
         capacity: None,

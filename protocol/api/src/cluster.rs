@@ -52,6 +52,9 @@ pub struct MemberInfo {
     pub capacity: u64,
     /// Bytes it uses.
     pub used: u64,
+    /// Further bytes that it would use without compression; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<u64>,
     /// Software version.
     pub version: String,
     /// Share of the ring's keys it is first owner of, 0 to 1.
@@ -185,7 +188,7 @@ pub struct NodeStatus {
 pub struct StorageStatus {
     /// Chunks stored.
     pub chunks: u64,
-    /// Their bytes.
+    /// Their bytes on disk, after compression.
     pub bytes: u64,
     /// Bytes free on the disks that take new chunks, or below `capacity` where that is less.
     pub free: u64,

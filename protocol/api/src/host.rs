@@ -101,7 +101,7 @@ pub enum HostFindingKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Space {
-    /// Stored now.
+    /// Stored now, after compression.
     pub used: u64,
     /// Can still be stored with all replicas, also once absent members return.
     pub free: u64,

@@ -315,6 +315,18 @@ pub struct Forms {
     /// In a coded cluster, the copies that writes have fallen back to. Health counts them only after the next inventory.
     #[n(5)]
     pub uncoded: Option<Uncoded>,
+    /// The bytes that compression has taken off `large`.
+    #[n(6)]
+    #[cbor(default, skip_if = "BTreeMap::is_empty")]
+    pub large_saved: BTreeMap<Redundancy, u64>,
+    /// The part of `large_saved` that comes from parity shards.
+    #[n(7)]
+    #[cbor(default, skip_if = "BTreeMap::is_empty")]
+    pub parity_saved: BTreeMap<Redundancy, u64>,
+    /// Whether it compresses new pieces.
+    #[n(8)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub compresses: bool,
 }
 
 /// Needed copies that are still to be coded.
@@ -570,12 +582,11 @@ mod tests {
             ..NodeHealth::idle("a".parse().unwrap())
         };
         let forms = Forms {
-            load: Load { used: 610, room: Some(7), disk: Some(9), foreign: None },
+            load: Load { used: 610, room: Some(7), disk: Some(9), ..Load::default() },
             large: [(Redundancy::Copies, 100), (Redundancy::Coded(Scheme::FourPlusTwo), 200)].into(),
             surplus: 10,
             large_surplus: [(Redundancy::Copies, 8)].into(),
-            large_promised: BTreeMap::new(),
-            uncoded: None,
+            ..Forms::default()
         };
         let promised = Forms { large_promised: [(Redundancy::Copies, 5)].into(), ..forms.clone() };
         let uncoded = Forms { uncoded: Some(Uncoded { copies: 1, bytes: 2 }), ..forms.clone() };

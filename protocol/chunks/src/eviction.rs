@@ -50,6 +50,8 @@ pub fn own_shortage(shortage: u64, stand_in_bytes: Option<u64>) -> u64 {
 ///
 /// `loads` are those of the members that answered. The eviction has to make room for all that the node lacks, and for its
 /// `shortage`. While fewer members have room than a write needs, any part of the shortage is worth freeing.
+///
+/// The shortage and the result are in plain bytes, because the members' pieces may be compressed differently.
 pub fn least_evictable(
     roster: &Roster,
     me: NodeId,
@@ -64,7 +66,7 @@ pub fn least_evictable(
     shares.retain(|_, share| *share > 0.0);
     let own_share = *shares.get(&me)?;
     // The bytes of files in the whole store, judging by what one member holds.
-    let content = |node: &NodeId| Some(loads.get(node)?.used as f64 / shares.get(node)?);
+    let content = |node: &NodeId| Some(plain_bytes(loads.get(node)?) as f64 / shares.get(node)?);
     let lacking = loads.keys().filter_map(content).fold(0.0, f64::max) - content(&me)?;
 
     // Silence does not prove that a member is full.
@@ -83,6 +85,10 @@ fn is_large_member_silent(roster: &Roster, loads: &BTreeMap<NodeId, Load>) -> bo
     roster.members.values().any(|entry| entry.capacity / 2 > largest)
 }
 
+fn plain_bytes(load: &Load) -> u64 {
+    load.used.saturating_add(load.saved.unwrap_or(0))
+}
+
 fn has_room(load: &Load) -> bool {
     load.room.is_none_or(|room| room >= headroom(load.used.saturating_add(room)).max(LITTLE))
 }
@@ -98,6 +104,11 @@ mod tests {
 
     /// The GiB that must be evictable if the first node is 1 GiB short. Each has a size, and its usage unless it is silent.
     fn least(nodes: &[(u64, Option<u64>)]) -> Option<u64> {
+        least_with_saving(nodes, 0)
+    }
+
+    /// The same if compression saves so many GiB on the first node.
+    fn least_with_saving(nodes: &[(u64, Option<u64>)], saved: u64) -> Option<u64> {
         let id = |index: usize| format!("n{index}").parse::<NodeId>().unwrap();
         let constants = Constants {
             cluster: ClusterId([1; 16]),
@@ -114,10 +125,11 @@ mod tests {
             if let Some(used) = used {
                 loads.insert(
                     id(index),
-                    Load { used: used * GIB, room: Some((size - used) * GIB), disk: None, foreign: None },
+                    Load { used: used * GIB, room: Some((size - used) * GIB), ..Load::default() },
                 );
             }
         }
+        loads.entry(id(0)).and_modify(|load| load.saved = Some(saved * GIB));
         least_evictable(&roster, id(0), GIB, &loads).map(|bytes| bytes / GIB)
     }
 
@@ -128,6 +140,11 @@ mod tests {
     fn beside_members_with_room_an_eviction_must_cure_the_node() {
         assert_eq!(least(&[FULL, LARGE, LARGE]), Some(281));
         assert_eq!(least(&[FULL, (1_000, Some(20)), (1_000, Some(20))]), Some(1));
+    }
+
+    #[test]
+    fn a_node_lacks_nothing_for_having_compressed_what_the_others_hold_plain() {
+        assert_eq!(least_with_saving(&[FULL, LARGE, LARGE], 280), Some(1));
     }
 
     #[test]

@@ -18,6 +18,12 @@ use kepler_types::time::Instant;
 /// Smaller chunks are sent directly: two more round trips would cost more than their bytes.
 pub const MIN_BYTES: u64 = 512 << 10;
 
+/// Whether a chunk of `size` bytes may gain from a chain, if a direct copy is `transfer_size` bytes after compression.
+/// A follower fetches the plain bytes.
+pub const fn may_gain(size: u64, transfer_size: u64) -> bool {
+    transfer_size >= MIN_BYTES && transfer_size > size / 2
+}
+
 /// How long a pair of members is not used after forwarding between them has failed.
 const SUSPENDED_FOR: Duration = Duration::from_secs(600);
 
@@ -218,6 +224,7 @@ mod tests {
         );
         assert_eq!(ForwardingState::default().plan(NOW, MIN_BYTES - 1, &homes()), None, "a small chunk");
         assert_eq!(source(&homes()[..1]), None, "one copy");
+        assert!(may_gain(4 << 20, 3 << 20) && !may_gain(4 << 20, 2 << 20), "a chunk that compresses well");
     }
 
     /// A member in the local network, to which a chunk is on its way at so many MB/s.

@@ -12,6 +12,7 @@
 //! | [`quorum`], [`hint`] | the quorum write of one chunk; the targets of hinted handoff when the owners change |
 //! | [`backlog`] | how far a slower member may fall behind |
 //! | [`coding`] | erasure coding: the codec, and the placement and conversion of shards |
+//! | [`compression`] | which pieces are compressed, and the format of their files |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
@@ -26,6 +27,7 @@
 pub mod backlog;
 pub mod cluster;
 pub mod coding;
+pub mod compression;
 pub mod disks;
 pub mod eviction;
 pub mod forwarding;

@@ -60,7 +60,7 @@ mod tests {
 
     fn free(rooms: &[u64], disk: Option<u64>, replicas: usize) -> u64 {
         let loads: Vec<Load> =
-            rooms.iter().map(|room| Load { used: 0, room: Some(*room), disk, foreign: None }).collect();
+            rooms.iter().map(|room| Load { used: 0, room: Some(*room), disk, ..Load::default() }).collect();
         of(&loads, replicas, None).unwrap().free
     }
 
@@ -77,10 +77,8 @@ mod tests {
     #[test]
     fn shards_need_less_room_unless_too_few_members_are_up() {
         let space = |rooms: &[u64]| {
-            let loads: Vec<Load> = rooms
-                .iter()
-                .map(|room| Load { used: 30, room: Some(*room), disk: None, foreign: None })
-                .collect();
+            let loads: Vec<Load> =
+                rooms.iter().map(|room| Load { used: 30, room: Some(*room), ..Load::default() }).collect();
             of(&loads, 3, Some(Scheme::TwoPlusOne)).unwrap()
         };
         assert_eq!(space(&[100; 3]), Space { used: 60, free: 200 });
@@ -90,7 +88,7 @@ mod tests {
 
     #[test]
     fn files_do_not_seem_to_shrink_while_a_witness_stands_in() {
-        let loads = [900, 0].map(|used| Load { used, room: Some(10), disk: None, foreign: None });
+        let loads = [900, 0].map(|used| Load { used, room: Some(10), ..Load::default() });
         assert_eq!(of(&loads, 2, None), Some(Space { used: 900, free: 10 }));
     }
 

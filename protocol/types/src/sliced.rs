@@ -4,6 +4,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -22,6 +23,7 @@ pub struct SlicedChunk {
     id: ChunkId,
     slices: Vec<Bytes>,
     checksum: Option<u64>,
+    frames: Option<Arc<[Bytes]>>,
 }
 
 impl SlicedChunk {
@@ -33,7 +35,7 @@ impl SlicedChunk {
             slices = vec![join(&slices)];
         }
         let (id, checksum) = ChunkId::with_checksum(Codec::Raw, &slices);
-        Self { id, slices, checksum: Some(checksum) }
+        Self { id, slices, checksum: Some(checksum), frames: None }
     }
 
     /// Makes a shard of this chunk by appending the trailer to its payload, whose CRC is `payload_crc`.
@@ -42,7 +44,7 @@ impl SlicedChunk {
         let payload_bytes = payload.iter().map(|slice| slice.len() as u64).sum();
         let trailer = shard.trailer_by_crc(self.id.digest(), payload_crc, payload_bytes, self.size() as u64);
         payload.push(Bytes::copy_from_slice(&trailer));
-        Self { id: self.id.piece(Some(shard)), slices: payload, checksum: None }
+        Self { id: self.id.piece(Some(shard)), slices: payload, checksum: None, frames: None }
     }
 
     /// The chunk's id.
@@ -63,6 +65,21 @@ impl SlicedChunk {
     /// Its bytes, in order.
     pub fn slices(&self) -> &[Bytes] {
         &self.slices
+    }
+
+    /// Adds its compressed form. Each store decodes and verifies the frames before it keeps them.
+    pub fn set_frames(&mut self, frames: Arc<[Bytes]>) {
+        self.frames = Some(frames);
+    }
+
+    /// Its compressed form, if the coordinator has made one for all copies.
+    pub fn frames(&self) -> Option<&[Bytes]> {
+        self.frames.as_deref()
+    }
+
+    /// The bytes that go to a peer which takes the compressed form.
+    pub fn transfer_size(&self) -> usize {
+        self.frames().unwrap_or(&self.slices).iter().map(Bytes::len).sum()
     }
 
     /// For a shard, the size of the whole chunk that its trailer gives.
@@ -100,7 +117,7 @@ impl SlicedChunk {
 
 impl From<Chunk> for SlicedChunk {
     fn from(chunk: Chunk) -> Self {
-        Self { id: chunk.id(), checksum: chunk.checksum(), slices: vec![chunk.into_bytes()] }
+        Self { id: chunk.id(), checksum: chunk.checksum(), slices: vec![chunk.into_bytes()], frames: None }
     }
 }
 
@@ -135,7 +152,7 @@ impl ArrivingChunk {
     /// [`Corrupt`] if the bytes do not match the id.
     pub fn finish(self) -> Result<SlicedChunk, Corrupt> {
         self.verifier.finish()?;
-        Ok(SlicedChunk { id: self.id, slices: self.slices, checksum: None })
+        Ok(SlicedChunk { id: self.id, slices: self.slices, checksum: None, frames: None })
     }
 }
 

@@ -49,7 +49,7 @@ pub struct Unreachable;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Load {
-    /// Bytes of chunks stored.
+    /// The bytes that its chunks take on disk.
     #[n(0)]
     pub used: u64,
     /// Bytes of chunks that it still accepts, if that is known.
@@ -61,6 +61,9 @@ pub struct Load {
     /// The part of `used` that it would not own with all members up, if that is known.
     #[n(3)]
     pub foreign: Option<u64>,
+    /// The bytes that compression saves, if any.
+    #[n(4)]
+    pub saved: Option<u64>,
 }
 
 #[cfg(test)]
@@ -74,7 +77,8 @@ mod tests {
     #[test]
     fn any_answer_is_parsed_or_refused_and_later_fields_are_ignored() {
         let examples =
-            [minicbor::to_vec(Load { used: u64::MAX, room: Some(1), disk: Some(2), foreign: None }).unwrap()];
+            [minicbor::to_vec(Load { used: u64::MAX, room: Some(1), disk: Some(2), ..Load::default() })
+                .unwrap()];
         let parse = |bytes: &[u8]| minicbor::decode::<Load>(bytes).ok();
         fuzz::bears_anything(&examples, MAX_CALL_BYTES, 2_000, parse);
         fuzz::trusts_no_length(&examples, parse);
@@ -91,7 +95,7 @@ mod tests {
             "load.answer",
             &[
                 Load { used: 7, ..Load::default() },
-                Load { used: 7, room: Some(8), disk: Some(9), foreign: None },
+                Load { used: 7, room: Some(8), disk: Some(9), ..Load::default() },
             ],
             |_| "Load".into(),
             write,

@@ -89,9 +89,10 @@ if [ "$(scaled all some)" = all ]; then
   upgrade_with_cuts data-1 5
   upgrade_with_cuts data-2 12
   upgrade_with_cuts data-3 15
+  upgrade_with_cuts data-4 17
 fi
-upgrade_with_cuts data-4 17
 upgrade_with_cuts data-5 21
+upgrade_with_cuts data-8 22
 
 # keep_writing NAME: saves files of all kinds. One enters the folder `acknowledged` once the node has answered.
 keep_writing() {

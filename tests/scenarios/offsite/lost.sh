@@ -63,7 +63,7 @@ cluster 1
 restore
 restore_says ' 0 files and 0 settings restored, 6 already there, 0 failed'
 find kepler-data/n1/chunks -type f -name 'baf*' -delete
-restart_after 'REPLACE INTO pending_chunks SELECT id, 1, counted, size FROM chunks; UPDATE totals SET chunks = 0, bytes = 0;
+restart_after 'REPLACE INTO pending_chunks SELECT id, 1, counted, size, saved FROM chunks; UPDATE totals SET chunks = 0, bytes = 0;
   DELETE FROM chunks; DELETE FROM chunk_references; DELETE FROM packed_chunks'
 restore
 all_intact

@@ -267,6 +267,7 @@ impl World {
         let holding = |number| Holding {
             chunk: chunk(number),
             size: SIZE,
+            on_disk: SIZE,
             file: true,
             unreadable: false,
             kept: true,

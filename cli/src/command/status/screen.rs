@@ -5,6 +5,8 @@ use kepler_protocol::api::{
 };
 use kepler_terminal::output::{limit, literal, size, size_beside, table, word};
 
+use super::compression_saving;
+
 /// `quotas` are those of a caller that does not see the room of the cluster.
 pub fn text(report: &SummaryReport, cluster: &Cluster, quotas: &[Quota]) -> String {
     let SummaryReport { summary, health, .. } = report;
@@ -18,6 +20,7 @@ pub fn text(report: &SummaryReport, cluster: &Cluster, quotas: &[Quota]) -> Stri
         }
         None => {}
     }
+    lines.extend(compression_saving(cluster).map(|saving| format!("         {saving}")));
     for quota in quotas {
         let used = size_beside(quota.used, quota.bytes);
         let folder = literal(&quota.folder);

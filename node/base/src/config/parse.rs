@@ -23,6 +23,15 @@ pub fn number(text: &str, bounds: RangeInclusive<u64>) -> Result<u64, String> {
     }
 }
 
+/// A switch.
+pub fn on_or_off(text: &str) -> Result<bool, String> {
+    match text.to_lowercase().as_str() {
+        "off" | "no" | "false" | "0" => Ok(false),
+        "on" | "yes" | "true" | "1" => Ok(true),
+        _ => Err(format!("{} is not on or off", quoted(text))),
+    }
+}
+
 /// A number of bytes, as [`typed::size`] reads it.
 pub fn size(text: &str) -> Result<u64, String> {
     typed::size(text)

@@ -119,6 +119,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("CHUNK_SIZE_MB", &["0", "65", "4MiB"]),
         ("REBALANCE_BANDWIDTH_MBPS", &["0", "x", "1000001"]),
         ("HISTORY_DAYS", &["x", "-1", "40000"]),
+        ("COMPRESSION", &["zstd", "9"]),
         ("MIN_FREE_MB", &["x", "-1", "99999999999999"]),
         ("THUMBNAIL_CACHE_MB", &["x", "-1", "4097"]),
         ("S3_DOMAIN", &["10.0.0.1", "https://s3.example.com", "a..b"]),

@@ -259,6 +259,9 @@ pub(super) struct Offer {
     /// See [`Chunk::checksum`].
     #[n(6)]
     pub checksum: Option<u64>,
+    /// The lengths of the chunk's compressed frames, if the sender has them.
+    #[n(7)]
+    pub frames: Option<Vec<u32>>,
 }
 
 impl Offer {
@@ -274,6 +277,7 @@ impl Offer {
             recovered: how.recovered,
             progress: Some(true),
             checksum: chunk.checksum(),
+            frames: chunk.frames().map(|frames| frames.iter().map(|frame| frame.len() as u32).collect()),
         }
     }
 }
@@ -359,6 +363,9 @@ pub(super) enum Reply {
     /// The bytes of the [`Part`] that was asked for follow.
     #[n(8)]
     Part,
+    /// Send the frames that the [`Offer`] lists, instead of the plain bytes.
+    #[n(9)]
+    SendFrames,
 }
 
 /// How a chunk is pushed: by default for a client.
@@ -465,11 +472,13 @@ mod tests {
             recovered: false,
             progress: None,
             checksum: None,
+            frames: None,
         };
         let requests = [
             Request::Push(offer.clone()),
             Request::Push(Offer { progress: Some(true), ..offer.clone() }),
             Request::Push(Offer { progress: Some(true), checksum: Some(1 << 63), ..offer.clone() }),
+            Request::Push(Offer { frames: Some(vec![300, 7]), ..offer.clone() }),
             Request::Fetch(Fetch { id, background: false, part: None }),
             Request::Fetch(Fetch { id, background: false, part: Some(Part { size: 6, skip: 1, take: 2 }) }),
             Request::Pull(Pull { id, size: 6, dots: dots.clone(), source: "b".parse().expect("a node id") }),
@@ -490,6 +499,7 @@ mod tests {
             Reply::Refused(1),
             Reply::Receiving,
             Reply::Part,
+            Reply::SendFrames,
         ];
         let kind = |reply: &Reply| format!("{reply:?}");
         vectors::hold(recorded, "transfer.reply", &replies, kind, encode, |bytes| decode(bytes).ok());

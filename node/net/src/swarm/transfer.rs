@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! push   offer (id, size, dots) ─►   ◄─ have | send | refused     bytes ─►   ◄─ stored | refused
+//! push   offer with frame lengths ─► ◄─ send frames | as above    frames ─►  ◄─ stored | refused
 //! adopt  id, dots ─►                 ◄─ have | missing | refused
 //! refer  ids, dot ─►                 ◄─ present | refused
 //! fetch  id ─►                       ◄─ found (size) bytes | missing | refused
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use kepler_chunks::compression::are_frames_of;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::{Chunk, ChunkId, Codec, Corrupt, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_types::link::Direction;
@@ -92,12 +94,14 @@ pub(super) async fn push(
     how: How,
     hop: &Hop<'_>,
 ) -> Result<bool, PeerError> {
-    match ask(&mut io, Request::Push(Offer::new(chunk, dots, how)), hop.limits).await? {
-        Reply::Have => return Ok(false),
-        Reply::Send => {}
-        other => return Err(other.into_error()),
-    }
-    match send(io, chunk.slices(), how.pace, hop).await? {
+    let reply = ask(&mut io, Request::Push(Offer::new(chunk, dots, how)), hop.limits).await?;
+    let slices = match (reply, chunk.frames()) {
+        (Reply::Have, _) => return Ok(false),
+        (Reply::Send, _) => chunk.slices(),
+        (Reply::SendFrames, Some(frames)) => frames,
+        (other, _) => return Err(other.into_error()),
+    };
+    match send(io, slices, how.pace, hop).await? {
         Reply::Stored => Ok(true),
         other => Err(other.into_error()),
     }
@@ -434,10 +438,13 @@ async fn receive(
     from: NodeId,
     server: &Server,
 ) -> Result<Reply, StreamError> {
-    let Offer { id, size, dots, background, recovered, progress, checksum } = offer;
+    let Offer { id, size, dots, background, recovered, progress, checksum, frames } = offer;
     let limits = &server.limits;
     if size > MAX_CHUNK_BYTES as u64 || dots.len() > MAX_DOTS {
         return Err(Refusal::TooLarge.into());
+    }
+    if frames.as_ref().is_some_and(|lengths| !are_frames_of(lengths.iter().copied(), size)) {
+        return Err(Refusal::Malformed.into());
     }
     if !background {
         limits.throttle.serves_client();
@@ -457,10 +464,22 @@ async fn receive(
     if let Some(checksum) = checksum {
         incoming.expect_checksum(checksum);
     }
-    within(limits.stall, write_message(io, &Reply::Send)).await?;
     let hop = Hop::of(from, server);
-    let intake = Intake::new(&hop, size, background.then_some(Pace::Full), progress == Some(true));
-    take(io, &mut *incoming, size, intake, server).await?;
+    let intake = |bytes| Intake::new(&hop, bytes, background.then_some(Pace::Full), progress == Some(true));
+    if let Some(lengths) = frames
+        && incoming.expect_frames()
+    {
+        within(limits.stall, write_message(io, &Reply::SendFrames)).await?;
+        let mut intake = intake(lengths.iter().copied().map(u64::from).sum());
+        for length in lengths {
+            let mut frame = vec![0; length as usize];
+            intake.fill(io, &mut frame).await?;
+            server.ask(incoming.write(frame.into())).await?;
+        }
+    } else {
+        within(limits.stall, write_message(io, &Reply::Send)).await?;
+        take(io, &mut *incoming, size, intake(size), server).await?;
+    }
     server.ask(incoming.finish(dots)).await?;
     server.note_recovered(id, recovered).await?;
     Ok(Reply::Stored)

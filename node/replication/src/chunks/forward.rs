@@ -38,7 +38,11 @@ impl Chunks {
     /// The roles of those `targets` that form a chain. The others get their copies directly.
     pub(super) fn chain(&self, source: &Source, targets: &[NodeId]) -> BTreeMap<NodeId, Role> {
         let bytes = match source {
-            Source::Chunk(chunk) if chunk.size() as u64 >= forwarding::MIN_BYTES => chunk.size() as u64,
+            Source::Chunk(chunk)
+                if forwarding::may_gain(chunk.size() as u64, chunk.transfer_size() as u64) =>
+            {
+                chunk.transfer_size() as u64
+            }
             _ => return BTreeMap::new(),
         };
         let swarm = &self.handles.swarm;

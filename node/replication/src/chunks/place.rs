@@ -178,7 +178,14 @@ impl ActiveWrite<'_> {
 
     async fn send(&mut self, requests: Vec<(NodeId, Request)>) -> Result<(), Unavailable> {
         let copies = requests.iter().filter(|(_, request)| *request == Request::Store(None));
-        let mut roles = self.chunks.chain(&self.source, &Vec::from_iter(copies.map(|(node, _)| *node)));
+        let targets = Vec::from_iter(copies.map(|(node, _)| *node));
+        // The coordinator compresses once for all copies. A shard is compressed by the one node that stores it.
+        if !targets.is_empty()
+            && let Source::Chunk(chunk) = &mut self.source
+        {
+            self.chunks.handles.store.chunks().compress(chunk).await;
+        }
+        let mut roles = self.chunks.chain(&self.source, &targets);
         for (node, request) in requests {
             match request {
                 Request::Refer(scheme) => {
@@ -307,7 +314,8 @@ impl ActiveWrite<'_> {
         if begun.is_empty() {
             return;
         }
-        let Some(share) = chunks.shared.stragglers.try_take(bytes) else { return };
+        let frame_bytes = chunk.frames().map_or(0, |_| chunk.transfer_size());
+        let Some(share) = chunks.shared.stragglers.try_take(bytes + frame_bytes) else { return };
         let swarm = chunks.handles.swarm.clone();
         let stop = chunks.handles.tasks.stop().clone();
         chunks.handles.tasks.spawn(async move {

@@ -101,7 +101,7 @@ impl Chunks {
             }
             None => {}
         }
-        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.size() as u64);
+        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.transfer_size() as u64);
         self.send_directly(target, chunk, dots, ticket, phase).await?;
         Ok(())
     }

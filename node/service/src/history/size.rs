@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_catalog::roster::fitting;
+use kepler_chunks::compression::StoredSize;
 use kepler_types::time::Instant;
 
 use super::{CHECK_EVERY, History, OVERDUE_AFTER};
@@ -57,8 +58,11 @@ impl Worker for SizeEstimator {
         if state == self.counted {
             return Ok(Step::Skipped);
         }
-        let own = if past.bytes > 0 { store.holdings().bytes_only_of_past().await? } else { 0 };
-        *self.history.estimated_bytes.lock() = self.own_share().map(|share| (own as f64 / share) as u64);
+        let own =
+            if past.bytes > 0 { store.holdings().bytes_only_of_past().await? } else { StoredSize::default() };
+        *self.history.own_size.lock() = own;
+        *self.history.estimated_bytes.lock() =
+            self.own_share().map(|share| (own.on_disk as f64 / share) as u64);
         self.counted = state;
         self.not_before = store.now() + store.now().since(began) * REST_FACTOR;
         Ok(Step::Idle)

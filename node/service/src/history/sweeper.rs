@@ -215,6 +215,7 @@ impl Sweeper {
         let space =
             Space { used, free, reserve, disks, capacity: store.space().capacity(), is_capped, has_outage };
         let history = if space.shortage() > 0 { self.base.past.usage("").await?.bytes } else { 0 };
+        let history = self.history.own_size.lock().on_disk_of(history);
         let mut shortage = self.shortage.lock();
         if let Some(bytes) = self.base.room_check.take_refusal() {
             shortage.note_refusal(store.now(), bytes);
@@ -224,12 +225,16 @@ impl Sweeper {
 
     async fn run(
         &self,
-        pass: Pass,
+        mut pass: Pass,
         believed: ClockReading,
         agenda: &mut Agenda,
     ) -> Result<Report, WriteError> {
         let mut conditions = Conditions { believed: Some(believed), least_evictable: 0 };
+        // A shortage is in bytes on disk, and the sweep counts the sizes of files.
+        let own_size = *self.history.own_size.lock();
         if let Pass::Evict(shortage) = pass {
+            let shortage = own_size.plain_of(shortage);
+            pass = Pass::Evict(shortage);
             // A node can stay too small for years. The total spares it a scan of all history each minute.
             let history = self.base.past.usage("").await?.bytes;
             match self.least_evictable(shortage).await? {
@@ -240,9 +245,10 @@ impl Sweeper {
                 }
             }
         }
-        let (report, next) =
+        let (mut report, next) =
             self.base.procedures.run(sweep_by(agenda.clone(), conditions, pass), None).await?;
         *agenda = next;
+        report.bytes = own_size.on_disk_of(report.bytes);
         Ok(report)
     }
 

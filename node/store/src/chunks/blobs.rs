@@ -5,15 +5,16 @@
 //! | up to 16 KiB | a row of `packed_chunks` | this one |
 //! | up to [`SMALL_BYTES`] | an open pack | `packs` |
 //! | either, once it has settled on a node with chunk disks | a sealed pack | `sealed` |
-//! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files`, `hashed` |
+//! | larger | a file of its own | `files`, `chunk_file`, `direct`, `blocks`, `open_files`, `hashed` |
 //!
-//! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
-//! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
+//! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So the compressed
+//! form of a file concerns only this module and its children. The `chunks` table belongs to the callers; its column
 //! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file, and its column `disk`
 //! says on which disk that file is. Rows and open packs are always in the data directory. A file on a disk that cannot be read is
 //! missing.
 
 mod blocks;
+pub(crate) mod chunk_file;
 mod direct;
 mod files;
 mod hashed;
@@ -23,7 +24,7 @@ pub(crate) mod rows;
 pub(crate) mod sealed;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
@@ -34,6 +35,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kepler_api::DiskId;
+use kepler_chunks::compression::StoredSize;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::sliced::SlicedChunk;
 use prometheus_client::metrics::histogram::Histogram;
@@ -42,6 +44,7 @@ use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tracing::warn;
 
 pub(crate) use self::blocks::{block_sums, has_block_sums, note_block_sums};
+use self::chunk_file::{ChunkFile, ReadMode};
 pub(crate) use self::files::create_folder;
 pub(crate) use self::files::{DurableFile, Sink};
 use self::hashed::{FileState, VerifiedFiles};
@@ -72,8 +75,8 @@ const STRIPES: usize = 1_024;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BlobLocation {
-    /// In a file on this disk, with this size.
-    File(DiskId, u64),
+    /// In a file on this disk.
+    File(DiskId),
     /// At this place in the open packs, with this size.
     Pack(i64, u64),
     /// In a sealed pack.
@@ -89,7 +92,7 @@ pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<BlobLocatio
     one(db, sql, [id.to_string()], |row| {
         let size = unsigned_at(row, 0)?;
         Ok(match row.get::<_, Option<i64>>(1)? {
-            None => BlobLocation::File(DiskId(row.get(3)?), size),
+            None => BlobLocation::File(DiskId(row.get(3)?)),
             Some(place) if place >= SEALED => match SealedPack::at(db, place)? {
                 Some(pack) => BlobLocation::Sealed(SealedPlace {
                     disk: pack.disk,
@@ -130,6 +133,8 @@ pub(crate) struct Blobs {
     /// Of the data directory.
     layout: Layout,
     disks: Arc<DiskSet>,
+    /// `COMPRESSION`
+    compresses: bool,
     packs: Packs,
     /// A read did not find the file of a sealed pack.
     misses_pack: AtomicBool,
@@ -146,13 +151,14 @@ pub(crate) struct Blobs {
 
 /// Scheduling.
 impl Blobs {
-    pub fn new(layout: Layout, disks: Arc<DiskSet>, sync_seconds: Histogram) -> Self {
+    pub fn new(layout: Layout, disks: Arc<DiskSet>, compresses: bool, sync_seconds: Histogram) -> Self {
         Self {
             packs: Packs::new(&layout),
             rotten_packs: parking_lot::Mutex::default(),
             misses_pack: false.into(),
             layout,
             disks,
+            compresses,
             open_files: OpenFiles::default(),
             hashed: VerifiedFiles::new(),
             #[cfg(test)]
@@ -180,6 +186,11 @@ impl Blobs {
 
     pub fn disks(&self) -> &DiskSet {
         &self.disks
+    }
+
+    /// Whether new files are compressed.
+    pub const fn compresses(&self) -> bool {
+        self.compresses
     }
 
     /// Runs file work off the async threads.
@@ -237,7 +248,9 @@ impl Blobs {
         verified: bool,
         room: SpaceReservation,
     ) -> Result<Sink, WriteError> {
-        Sink::create(claim, id, size, verified, room)
+        let mut sink = Sink::create(claim, id, size, verified, room)?;
+        sink.set_compression(self.compresses);
+        Ok(sink)
     }
 
     /// Checks a file's size and hash, and makes it durable under the chunk's name.
@@ -257,7 +270,7 @@ impl Blobs {
     /// Reads a chunk and verifies it against its CID.
     pub fn read(&self, id: ChunkId, stored: &BlobLocation) -> Result<Chunk, ReadError> {
         match stored {
-            BlobLocation::File(disk, size) => {
+            BlobLocation::File(disk) => {
                 let stalled = |why: StalledDiskError| {
                     DiskError::when("read", Layout::relative(&id).as_ref())(why.into())
                 };
@@ -265,7 +278,7 @@ impl Blobs {
                     self.disks.enter(*disk).map_err(stalled)?.ok_or(ReadError::Missing(id))?;
                 #[cfg(test)]
                 self.files_hashed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-                let read = files::read(&layout, id, *size).inspect_err(|_| self.hashed.forget(&id));
+                let read = files::read(&layout, id).inspect_err(|_| self.hashed.forget(&id));
                 match (&read, self.disks.get(*disk)) {
                     (Err(ReadError::Io(_)), Some(disk)) => disk.suspect(),
                     (Err(ReadError::Missing(_)), Some(disk)) => _ = disk.confirm_mounted(),
@@ -301,8 +314,7 @@ impl Blobs {
         // Copying one block out of the page cache is quicker than handing the work to another thread.
         if part.end.saturating_sub(part.start) <= blocks::BLOCK as u64
             && let Some(open) = self.open_files.find(&id)
-            && let Ok(Some(pieces)) =
-                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_cached)
+            && let Some(pieces) = blocks::read(&open.file, size, part.clone(), &open.sums, ReadMode::Cached)
         {
             return Some(pieces);
         }
@@ -310,7 +322,7 @@ impl Blobs {
         let db = db.clone();
         self.run(move || {
             let read = |open: &OpenChunk| {
-                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_at).ok()?
+                blocks::read(&open.file, size, part.clone(), &open.sums, ReadMode::Blocking)
             };
             if let Some(open) = this.open_files.find(&id) {
                 let _turn = this.disks.enter(open.disk).ok()?;
@@ -321,7 +333,7 @@ impl Blobs {
             }
             let (sums, disk) = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
             let (layout, _turn) = this.disks.enter(disk).ok()??;
-            let file = File::open(layout.chunk(&id)).ok()?;
+            let file = ChunkFile::open(&layout.chunk(&id), id).ok()?;
             let open = Arc::new(OpenChunk { id, disk, file, sums });
             let pieces = read(&open)?;
             this.open_files.keep(&open);
@@ -363,17 +375,25 @@ impl Blobs {
             .exists(params![packed, bytes])
     }
 
-    /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
-    pub fn is_same_file(&self, chunk: &SlicedChunk, disk: DiskId) -> bool {
-        let Ok(Some((layout, _turn))) = self.disks.enter(disk) else { return false };
-        files::is_same(&layout, chunk).unwrap_or(false)
+    /// The size of the chunk's file, if that has exactly its bytes. An unreadable one does not.
+    pub fn size_if_same(&self, chunk: &SlicedChunk, disk: DiskId) -> Option<StoredSize> {
+        let (layout, _turn) = self.disks.enter(disk).ok()??;
+        files::size_if_same(&layout, chunk)
     }
 
-    /// Whether a chunk's file or open pack is known to exist and to be long enough, without reading it.
-    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: u64) -> bool {
+    /// Whether a chunk's file or open pack is known to exist and to be long enough, without reading its bytes.
+    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: StoredSize) -> bool {
         match packed {
-            None => self.file_size(id, disk).is_ok_and(|found| found == Some(size)),
-            Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
+            None => {
+                let Ok(Some((layout, _turn))) = self.disks.enter(disk) else { return false };
+                let path = layout.chunk(id);
+                // Only a file that differs from its row is opened.
+                fs::metadata(&path).is_ok_and(|file| {
+                    file.len() == size.on_disk
+                        || chunk_file::size_of(&path, *id, file.len()).plain == size.plain
+                })
+            }
+            Some(place) if place >= FIRST => packs::has(&self.layout, place, size.plain),
             Some(_) => true,
         }
     }
@@ -390,9 +410,8 @@ impl Blobs {
         self.pack_metadata(&place).map(FileState::from)
     }
 
-    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, StalledDiskError> {
-        let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
-        Ok(fs::metadata(layout.chunk(id)).ok().map(|found| found.len()))
+    fn has_file(&self, id: &ChunkId, disk: DiskId) -> Result<bool, StalledDiskError> {
+        Ok(self.disks.enter(disk)?.is_some_and(|(layout, _turn)| layout.chunk(id).exists()))
     }
 
     /// Those of these chunks whose file exists. A stalled disk is awaited, without a slot, until it responds or has failed.
@@ -429,7 +448,7 @@ impl Blobs {
             // A file may have moved since its row was read.
             for other in self.disks.all() {
                 for id in ids {
-                    if !present.contains(id) && self.file_size(id, other.id)?.is_some() {
+                    if !present.contains(id) && self.has_file(id, other.id)? {
                         present.insert(*id);
                     }
                 }
@@ -549,30 +568,30 @@ impl Blobs {
     /// Reads one of those files, if it is intact.
     pub fn read_quarantined(&self, id: ChunkId, disk: DiskId, path: &Path) -> Option<Chunk> {
         let _turn = self.disks.enter(disk).ok()??;
-        files::read_path(path, id, fs::metadata(path).ok()?.len()).ok()
+        files::read_path(path, id).ok()
     }
 
     /// Visits the chunk files of a disk, each with a function that looks up its size.
     pub fn scan(
         &self,
         disk: DiskId,
-        visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
+        visit: impl FnMut(ChunkId, &dyn Fn() -> Option<StoredSize>) -> Result<(), OpenError>,
     ) -> Result<(), OpenError> {
         self.disks.readable(disk).map_or(Ok(()), |layout| files::scan(&layout, visit))
     }
 
     /// The size of a file that has no row, once its name is durable. Its bytes were synced before it got that name.
-    pub fn durable_size(&self, id: &ChunkId, disk: DiskId) -> Option<u64> {
+    pub fn durable_size(&self, id: &ChunkId, disk: DiskId) -> Option<StoredSize> {
         let state = self.disks.get(disk)?.state();
         if state.is_writable() {
             sync_folder(&state.layout.folder(id)).ok()?;
         }
-        fs::metadata(self.disks.readable(disk)?.chunk(id)).ok().map(|found| found.len())
+        files::size(&self.disks.readable(disk)?, *id)
     }
 
     /// Verifies a file that a crash left in the data directory without a row, and makes its name durable. Returns whether it may get a row.
-    pub fn recover_file(&self, id: ChunkId, size: u64) -> bool {
-        files::read(&self.layout, id, size).is_ok() && sync_folder(&self.layout.folder(&id)).is_ok()
+    pub fn recover_file(&self, id: ChunkId) -> bool {
+        files::read(&self.layout, id).is_ok() && sync_folder(&self.layout.folder(&id)).is_ok()
     }
 
     /// Makes a small chunk that the damaged database `old` knew readable through `new`, under the same `packed`. Returns its

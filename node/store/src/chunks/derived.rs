@@ -9,7 +9,7 @@
 //! | `chunks.disk` | [`count_on_disk`] |
 //! | a new row in `surplus`, any change in `chunk_references`, a deleted row of `unreferenced` | [`make_pending`] |
 //!
-//! Only `blobs::rows` deletes a row of `chunks` or changes its place.
+//! Only `blobs::rows` deletes a row of `chunks` or changes its place or size. All counts of bytes are those on disk.
 
 use kepler_api::DiskId;
 use kepler_types::chunk::ChunkId;
@@ -25,6 +25,14 @@ pub(crate) fn make_pending(db: &Connection, id: &str) -> rusqlite::Result<()> {
 pub(crate) fn count(db: &Connection, chunks: i64, bytes: i64) -> rusqlite::Result<()> {
     let sql = "UPDATE OR FAIL totals SET chunks = chunks + ?1, bytes = bytes + ?2";
     db.prepare_cached(sql)?.execute([chunks, bytes]).map(drop)
+}
+
+/// Adds to the bytes that compression saves.
+pub(crate) fn count_saved(db: &Connection, bytes: i64) -> rusqlite::Result<()> {
+    if bytes == 0 {
+        return Ok(());
+    }
+    db.prepare_cached("UPDATE OR FAIL totals SET saved = saved + ?1")?.execute([bytes]).map(drop)
 }
 
 /// Adds to the counts of a disk. The data directory has none: it holds the rest of the totals.

@@ -40,7 +40,7 @@ use crate::chunks::release::promise_end;
 use crate::chunks::sums::leaves::LeafCache;
 use crate::chunks::sums::{self, ended};
 use crate::database::Database;
-use crate::database::columns::{chunk_at, unsigned_at};
+use crate::database::columns::{chunk_at, size_at, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 use crate::{catalog, chunks};
@@ -262,28 +262,35 @@ impl Holdings {
         let promise = self.promise;
         let clock = self.db.clock();
         let now = self.db.now();
+        let compresses = self.blobs.compresses();
         let read = move |db: &Connection| -> Result<_, DatabaseError> {
-            let sql = "SELECT id, size, surplus.chunk_id NOTNULL, until FROM chunks
+            let sql = "SELECT id, size, saved, surplus.chunk_id NOTNULL, until FROM chunks
                  LEFT JOIN surplus ON surplus.chunk_id = id LEFT JOIN promises ON promises.chunk_id = id
                  WHERE gone = 0 AND (size >= ?1 OR instr(id, '.') OR surplus.chunk_id NOTNULL)";
             let mut statement = db.prepare(sql)?;
             let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
-            let mut forms = Forms { load, ..Forms::default() };
+            let mut forms = Forms { load, compresses, ..Forms::default() };
             while let Some(row) = rows.next()? {
                 let id = chunk_at(row, 0)?;
-                let size = unsigned_at(row, 1)?;
-                let is_surplus = row.get::<_, bool>(2)?;
-                let surplus = if is_surplus { size } else { 0 };
+                let size = size_at(row, 1)?;
+                let is_surplus = row.get::<_, bool>(3)?;
+                let surplus = if is_surplus { size.on_disk } else { 0 };
                 forms.surplus += surplus;
-                if id.shard().is_some() || is_codable(&id, size) {
+                if id.shard().is_some() || is_codable(&id, size.plain) {
                     let form = Redundancy::of(id.shard());
-                    *forms.large.entry(form).or_default() += size;
+                    *forms.large.entry(form).or_default() += size.on_disk;
                     *forms.large_surplus.entry(form).or_default() += surplus;
+                    if let Ok(saved @ 1..) = u64::try_from(size.saved()) {
+                        *forms.large_saved.entry(form).or_default() += saved;
+                        if id.shard().is_some_and(|shard| shard.index() >= shard.scheme().data()) {
+                            *forms.parity_saved.entry(form).or_default() += saved;
+                        }
+                    }
                     if row
-                        .get::<_, Option<i64>>(3)?
+                        .get::<_, Option<i64>>(4)?
                         .is_some_and(|until| now < promise_end(clock, until, promise))
                     {
-                        *forms.large_promised.entry(form).or_default() += size;
+                        *forms.large_promised.entry(form).or_default() += size.on_disk;
                     }
                 }
             }
@@ -295,7 +302,7 @@ impl Holdings {
     /// The needed copies that are large enough to be coded, among the chunks that no pass has settled.
     pub async fn uncoded(&self) -> Result<Uncoded, DatabaseError> {
         let read = |db: &Connection| -> Result<_, DatabaseError> {
-            let sql = "SELECT id FROM pending_chunks CROSS JOIN chunks ON id = chunk_id
+            let sql = "SELECT id, size - saved FROM pending_chunks CROSS JOIN chunks ON id = chunk_id
                  WHERE gone = 0 AND size >= ?1 AND NOT instr(id, '.')";
             let mut statement = db.prepare(sql)?;
             let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
@@ -308,7 +315,7 @@ impl Holdings {
                     && is_codable(&id, kept.size)
                 {
                     uncoded.copies += 1;
-                    uncoded.bytes += kept.size;
+                    uncoded.bytes += unsigned_at(row, 1)?;
                 }
             }
             Ok(uncoded)

@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use kepler_api::DiskId;
+use kepler_chunks::compression::FRAME_BYTES;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_types::version::Dot;
 use tokio::task::JoinHandle;
@@ -10,8 +11,8 @@ use super::StoredChunks;
 use crate::chunks::blobs::Sink;
 use crate::error::WriteError;
 
-/// Smaller writes are gathered until they have this size.
-const PIECE: usize = 256 << 10;
+/// Writes are cut and gathered to this size.
+const PIECE: usize = FRAME_BYTES;
 
 /// Pieces that are checked and written in one go.
 const AT_ONCE: usize = 4;
@@ -23,6 +24,9 @@ pub struct IncomingChunk {
     id: ChunkId,
     size: u64,
     checksum: Option<u64>,
+    /// Whether the pieces are compressed frames.
+    has_frames: bool,
+    /// The plain bytes that have arrived.
     taken: u64,
     /// Pieces that wait to be written; `gathered` follows them.
     pieces: Vec<Bytes>,
@@ -51,6 +55,7 @@ impl IncomingChunk {
             id,
             size,
             checksum: None,
+            has_frames: false,
             taken: 0,
             pieces: Vec::new(),
             gathered,
@@ -64,25 +69,47 @@ impl IncomingChunk {
         self.checksum = Some(checksum);
     }
 
+    /// Has each write bring one compressed frame, unless this node would store the chunk plain. Returns whether it does. Call it
+    /// before the first write.
+    pub fn expect_frames(&mut self) -> bool {
+        self.has_frames = self.store.blobs.compresses() && self.size > SMALL_BYTES as u64;
+        self.has_frames
+    }
+
     /// Appends bytes. Waits while what came before is being written, so at most eight pieces of 256 KiB
     /// are in memory beside `bytes`. Such pieces go past the page cache if they lie at multiples of [`ALIGNMENT`](kepler_base::entry::ALIGNMENT).
     ///
     /// # Errors
     /// More bytes than announced, or the disk failed. The chunk is lost then.
     pub async fn write(&mut self, bytes: Bytes) -> Result<(), WriteError> {
-        self.taken = self.taken.saturating_add(bytes.len() as u64);
+        let plain_bytes = match self.has_frames {
+            true => self.size.saturating_sub(self.taken).clamp(1, PIECE as u64),
+            false => bytes.len() as u64,
+        };
+        self.taken = self.taken.saturating_add(plain_bytes);
         if self.taken > self.size {
             return Err(self.broken());
         }
-        if self.gathered.is_empty() && bytes.len() >= PIECE {
+        if self.has_frames {
             self.pieces.push(bytes);
         } else {
-            self.gathered.extend_from_slice(&bytes);
-        }
-        if self.gathered.len() >= PIECE {
-            self.pieces.push(self.gathered.split().freeze());
+            self.gather(bytes);
         }
         if self.pieces.len() >= AT_ONCE { self.pass_on().await } else { Ok(()) }
+    }
+
+    fn gather(&mut self, mut bytes: Bytes) {
+        while !bytes.is_empty() {
+            let part = bytes.split_to(bytes.len().min(PIECE - self.gathered.len()));
+            if part.len() == PIECE {
+                self.pieces.push(part);
+                continue;
+            }
+            self.gathered.extend_from_slice(&part);
+            if self.gathered.len() == PIECE {
+                self.pieces.push(self.gathered.split().freeze());
+            }
+        }
     }
 
     /// Verifies size and hash, makes the chunk durable and records its references.
@@ -103,7 +130,10 @@ impl IncomingChunk {
         if size <= SMALL_BYTES as u64 {
             return self.store.put(Chunk::receive(id, rest, checksum)?, dots).await;
         }
-        self.pieces.push(rest);
+        if !rest.is_empty() {
+            self.pieces.push(rest);
+        }
+        let has_frames = self.has_frames;
         let store = self.store.clone();
         let pieces = self.pieces;
         let own_slots = sink.as_ref().filter(|sink| sink.disk() != DiskId::DATA_DIR).map(Sink::appenders);
@@ -111,7 +141,7 @@ impl IncomingChunk {
             let mut sink = sink.map_or_else(|| store.create_sink(id, size, false), Ok)?;
             let _turn = sink.turn();
             sink.expect_checksum(checksum);
-            sink.write(&pieces)?;
+            write_pieces(&mut sink, pieces, has_frames)?;
             store.blobs.finish(sink)
         };
         let (lock, kept) = if let Some(slots) = own_slots {
@@ -121,7 +151,7 @@ impl IncomingChunk {
         } else {
             self.store.blobs.run_locked(&id, write).await
         };
-        self.store.enter(lock, id, size, dots.to_vec(), false, kept?).await
+        self.store.enter(lock, id, dots.to_vec(), false, kept?).await
     }
 
     async fn pass_on(&mut self) -> Result<(), WriteError> {
@@ -129,11 +159,12 @@ impl IncomingChunk {
         // A chunk of several pieces has had a file from the start, unless a write has failed.
         let mut sink = self.settle().await?.ok_or_else(|| self.broken())?;
         let checksum = self.checksum;
+        let has_frames = self.has_frames;
         let slots = sink.appenders();
         let write = move || {
             let _turn = sink.turn();
             sink.expect_checksum(checksum);
-            sink.write(&pieces)?;
+            write_pieces(&mut sink, pieces, has_frames)?;
             Ok(sink)
         };
         self.writing = Some(slots.start(write).await);
@@ -152,4 +183,8 @@ impl IncomingChunk {
     fn broken(&self) -> WriteError {
         WriteError::Size { id: self.id, expected: self.size, actual: self.taken }
     }
+}
+
+fn write_pieces(sink: &mut Sink, pieces: Vec<Bytes>, are_frames: bool) -> Result<(), WriteError> {
+    if are_frames { sink.write_frames(pieces) } else { sink.write(&pieces) }
 }

@@ -194,7 +194,7 @@ impl Release {
             if let Ok(HeldChunk { in_file: true, disk, .. }) = marked {
                 store.finish_deletion(id, disk).await?;
             }
-            Ok(marked.map(|held| held.size))
+            Ok(marked.map(|held| held.on_disk))
         });
         joined(deleting).await
     }

@@ -9,17 +9,18 @@ use std::sync::Arc;
 
 use kepler_api::DiskId;
 use kepler_base::clock::{elapsed, wall_millis};
+use kepler_chunks::compression::StoredSize;
 use kepler_chunks::replicator::LastScrub;
-use kepler_types::chunk::ChunkId;
+use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::time::UnixMillis;
 use rusqlite::params;
 use tracing::info;
 
-use crate::chunks::blobs::{BlobLocation, Blobs, block_sums, has_block_sums, note_block_sums, stored};
+use crate::chunks::blobs::{BlobLocation, Blobs, block_sums, has_block_sums, note_block_sums, rows, stored};
 use crate::chunks::references::References;
 use crate::chunks::sums::verify::Drift;
 use crate::chunks::unclaimed::has_open_hold;
-use crate::chunks::{StoredChunks, forget_lost, insert_row, mark_unreadable};
+use crate::chunks::{HeldChunk, StoredChunks, forget_lost, insert_found_file, mark_unreadable};
 use crate::database::Database;
 use crate::database::columns::{meta, set_meta};
 use crate::database::schema::in_snapshot;
@@ -127,7 +128,7 @@ impl Scrubber {
         if !self.blobs.quarantine_small(id, &found)? {
             return Ok(RecheckOutcome::Intact);
         }
-        let disk = if let BlobLocation::File(disk, _) = found { disk } else { DiskId::DATA_DIR };
+        let disk = if let BlobLocation::File(disk) = found { disk } else { DiskId::DATA_DIR };
         let forgotten = self.db.execute_now(move |db| {
             // Storing a small chunk takes no lock, so it may have been replaced by now.
             if stored(db, &id)?.as_ref() != Some(&found) {
@@ -165,7 +166,7 @@ impl Scrubber {
         for (id, held) in &page {
             if let Ok(chunk) = self.chunks.read(*id).await {
                 let sums = if has_block_sums(held.size) { block_sums(chunk.bytes()) } else { Vec::new() };
-                intact.push((*id, sums));
+                intact.push((*id, sums, self.size_unlike_row(&chunk, held).await));
                 continue;
             }
             match self.quarantine(*id, Unreadable::Stays).await? {
@@ -194,7 +195,10 @@ impl Scrubber {
                     set_meta(db, BEGAN, began)?;
                 }
                 let mut verified = db.prepare_cached("UPDATE chunks SET verified_at = ?2 WHERE id = ?1")?;
-                for (id, sums) in &intact {
+                for (id, sums, size) in &intact {
+                    if let Some(size) = size {
+                        rows::set_size(db, &id.to_string(), *size)?;
+                    }
                     verified.execute(params![id.to_string(), wall_millis()])?;
                     note_block_sums(db, id, sums)?;
                 }
@@ -207,6 +211,19 @@ impl Scrubber {
             })
             .await?;
         Ok(step)
+    }
+
+    /// The size of an intact chunk's file, if its row has another one. A row from an older database can describe the other form.
+    async fn size_unlike_row(&self, chunk: &Chunk, held: &HeldChunk) -> Option<StoredSize> {
+        if !held.in_file {
+            return None;
+        }
+        let blobs = self.blobs.clone();
+        let id = chunk.id();
+        let disk = held.disk;
+        let file = self.blobs.run(move || blobs.file_state(&id, disk)).await?;
+        let size = StoredSize { plain: chunk.bytes().len() as u64, on_disk: file.length() };
+        (size != held.stored_size()).then_some(size)
     }
 
     /// When the last pass ran, if it was complete and no other has begun. A time in the future counts as unknown.
@@ -245,12 +262,12 @@ impl Scrubber {
             let lock = self.blobs.lock_of(&id);
             let _guard = lock.blocking_lock();
             // A row promises that the file is whole and durable; this one may be neither.
-            if !self.blobs.recover_file(id, size) {
+            if !self.blobs.recover_file(id) {
                 continue;
             }
             let references = self.references.clone();
             let inserted = self.db.execute_now(move |db| {
-                let is_new = insert_row(db, &id, size, None, false, &[])?;
+                let is_new = insert_found_file(db, &id, DiskId::DATA_DIR, size, false)?;
                 // This search runs beside the start. If the database turned out to be an old one, the file may be the
                 // only copy of a newer upload, and the other chunks were put in doubt before it had a row.
                 if is_new && (references.doubts() > 0 || has_open_hold(db)?) {

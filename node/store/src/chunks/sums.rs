@@ -14,6 +14,7 @@ pub(super) mod leaves;
 pub(super) mod verify;
 
 use kepler_base::clock::to_millis;
+use kepler_chunks::compression::StoredSize;
 use kepler_chunks::replicator::holding::{Item, Note};
 use kepler_chunks::replicator::rules::GcGrace;
 use kepler_chunks::replicator::sums::Cuts;
@@ -24,7 +25,7 @@ use self::leaves::LeafEdits;
 use crate::chunks::derived::{forget_chunk, make_pending};
 use crate::chunks::pieces::Pieces;
 use crate::database::Database;
-use crate::database::columns::{all, chunk_at, one, saturate, set_meta, unsigned_at};
+use crate::database::columns::{all, chunk_at, one, saturate, set_meta, size_at};
 use crate::error::DatabaseError;
 
 /// The rows that one transaction handles, so that clients' writes do not wait long.
@@ -84,11 +85,11 @@ async fn in_steps<C: Send + 'static>(
 }
 
 /// Takes a chunk off the pending list if it is unchanged and the only piece of its chunk, and then returns its size.
-fn settle(db: &Connection, id: &ChunkId) -> Result<Option<u64>, DatabaseError> {
-    let sql = "SELECT size FROM pending_chunks JOIN chunks ON id = chunk_id
+fn settle(db: &Connection, id: &ChunkId) -> Result<Option<StoredSize>, DatabaseError> {
+    let sql = "SELECT size, saved FROM pending_chunks JOIN chunks ON id = chunk_id
          WHERE chunk_id = ?1 AND changed = 0 AND counted ISNULL AND NOT EXISTS
              (SELECT 1 FROM chunks WHERE id >= ?2 AND id < ?2 || '/' AND id <> ?1 AND gone = 0)";
-    let size = one(db, sql, [id.to_string(), id.whole().to_string()], |row| Ok(unsigned_at(row, 0)?))?;
+    let size = one(db, sql, [id.to_string(), id.whole().to_string()], |row| Ok(size_at(row, 0)?))?;
     if size.is_some() {
         forget_chunk(db, "pending_chunks", id)?;
     }
@@ -135,9 +136,10 @@ fn uncount_changed(db: &Connection, after: &str) -> Result<Option<String>, Datab
 /// Leaves a piece pending, unchanged and outside the sums.
 fn uncount(db: &Connection, leaves: &mut LeafEdits<'_>, chunk: ChunkId) -> Result<(), DatabaseError> {
     let text = chunk.to_string();
-    let sql = "SELECT counted, size FROM chunks WHERE id = ?1 AND counted NOT NULL
-         UNION ALL SELECT was_counted, had_size FROM pending_chunks WHERE chunk_id = ?1 AND was_counted NOT NULL";
-    let counted: Option<(i64, u64)> = one(db, sql, [&text], |row| Ok((row.get(0)?, unsigned_at(row, 1)?)))?;
+    let sql = "SELECT counted, size, saved FROM chunks WHERE id = ?1 AND counted NOT NULL
+         UNION ALL SELECT was_counted, had_size, had_saved FROM pending_chunks WHERE chunk_id = ?1 AND was_counted NOT NULL";
+    let counted: Option<(i64, StoredSize)> =
+        one(db, sql, [&text], |row| Ok((row.get(0)?, size_at(row, 1)?)))?;
     if let Some((references, size)) = counted {
         leaves.of(&chunk)?.remove(&Item { chunk, references: references.cast_unsigned() }, size);
         db.prepare_cached("UPDATE chunks SET counted = NULL WHERE id = ?1")?.execute([&text])?;

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use aws_lc_rs::digest::{SHA256, digest};
+use kepler_chunks::compression::StoredSize;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -85,6 +86,12 @@ pub(crate) fn saturate(number: impl TryInto<i64>) -> i64 {
 /// A size or a count.
 pub(crate) fn unsigned_at(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
     Ok(u64::try_from(row.get::<_, i64>(column)?).unwrap_or(0))
+}
+
+/// The columns `size` and `saved` of a chunk, which begin at `column`.
+pub(crate) fn size_at(row: &Row<'_>, column: usize) -> rusqlite::Result<StoredSize> {
+    let plain = unsigned_at(row, column)?;
+    Ok(StoredSize { plain, on_disk: plain.saturating_sub_signed(row.get(column + 1)?) })
 }
 
 /// A time by the wall clock.

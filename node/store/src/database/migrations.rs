@@ -408,4 +408,9 @@ END;
     DROP TRIGGER IF EXISTS version_entered;
     DROP TRIGGER IF EXISTS version_revived;
     DROP VIEW trash_updates;
+", "
+    -- Chunk files may be compressed, and earlier releases cannot read those.
+    ALTER TABLE chunks ADD COLUMN saved INTEGER NOT NULL DEFAULT 0;
+    ALTER TABLE totals ADD COLUMN saved INTEGER NOT NULL DEFAULT 0;
+    ALTER TABLE pending_chunks ADD COLUMN had_saved INTEGER NOT NULL DEFAULT 0;
 "];

@@ -25,9 +25,14 @@ CREATE TABLE peers (
     record BLOB NOT NULL
 ) WITHOUT ROWID;
 
--- Derived, one row: the chunks, their bytes, and the names with a live version, without folders and system names.
-CREATE TABLE totals (chunks INTEGER NOT NULL, bytes INTEGER NOT NULL, names INTEGER NOT NULL);
-INSERT INTO totals VALUES (0, 0, 0);
+-- Derived, one row.
+CREATE TABLE totals (
+    chunks INTEGER NOT NULL,
+    bytes INTEGER NOT NULL, -- Of the chunks, on disk.
+    names INTEGER NOT NULL, -- Those with a live version, without folders and system names.
+    saved INTEGER NOT NULL DEFAULT 0 -- The sum of `chunks.saved`.
+);
+INSERT INTO totals VALUES (0, 0, 0, 0);
 
 -- The catalog ----------------------------------------------------------------------------------------------------------
 
@@ -157,7 +162,8 @@ CREATE TABLE chunks (
     recovered INTEGER NOT NULL DEFAULT 0, -- References may be lost, so it is not collected for want of one.
     packed INTEGER,
     disk INTEGER NOT NULL DEFAULT 0, -- The id in the disk's marker. 0 for the data directory, and for a chunk without a file.
-    counted INTEGER -- The digest of references with which it is in `chunk_sums`.
+    counted INTEGER, -- The digest of references with which it is in `chunk_sums`.
+    saved INTEGER NOT NULL DEFAULT 0 -- By compression: the file takes `size - saved` bytes. The file itself decides its form.
 ) WITHOUT ROWID;
 CREATE INDEX chunks_gone ON chunks (id) WHERE gone = 1;
 CREATE INDEX chunks_in_packs ON chunks (packed) WHERE packed >= 1099511627776;
@@ -225,8 +231,9 @@ CREATE TABLE chunk_sums (number INTEGER PRIMARY KEY AUTOINCREMENT, leaf INTEGER 
 CREATE TABLE pending_chunks (
     chunk_id TEXT PRIMARY KEY,
     changed INTEGER NOT NULL DEFAULT 1, -- Since the last pass began.
-    was_counted INTEGER, -- `counted` and `size` of a deleted row, until it is out of the sums.
-    had_size INTEGER
+    was_counted INTEGER, -- `counted`, `size` and `saved` of a deleted or resized row, until it is out of the sums.
+    had_size INTEGER,
+    had_saved INTEGER NOT NULL DEFAULT 0
 ) WITHOUT ROWID;
 
 -- The copies that this node owes to others.

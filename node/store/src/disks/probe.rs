@@ -24,9 +24,16 @@ use crate::layout::{
 /// No marker that a node wrote is longer.
 const MAX_MARKER_BYTES: u64 = 4 << 10;
 
+/// The format of a disk's files. From 1 on they may be compressed.
+const FORMAT: u32 = 1;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Marker {
+    #[serde(default)]
+    format: u32,
     pub node: NodeId,
+    /// Format 0 calls it `disk`. Its readers check no format, and refuse the disk for lack of that field.
+    #[serde(rename = "id", alias = "disk")]
     pub disk: DiskId,
     /// A copy of the data directory's file `cluster`, once that exists.
     pub cluster: Option<String>,
@@ -95,6 +102,11 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<ProbeOutcome> {
         return Ok(FolderState::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
     let Some(marker) = Marker::read(layout)? else { return Ok(unmarked(layout)?.into()) };
+    if marker.format > FORMAT {
+        return Ok(
+            FolderState::Foreign("a newer release has written it: upgrade this node".to_owned()).into()
+        );
+    }
     let known = owner.disks.get(&marker.disk).copied();
     let is_other_cluster =
         marker.cluster.is_some() && owner.cluster.is_some() && marker.cluster != owner.cluster;
@@ -107,9 +119,9 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<ProbeOutcome> {
     }
     let mut volume = volume(&layout.root)?;
     let written = check_writes(layout, known.unwrap_or(Depth::Prepare)).and_then(|()| {
-        let is_outdated = owner.cluster.is_some() && marker.cluster != owner.cluster;
-        if is_outdated {
-            Marker { cluster: owner.cluster.clone(), ..marker.clone() }.write(layout)
+        let cluster = owner.cluster.clone().or_else(|| marker.cluster.clone());
+        if marker.format < FORMAT || marker.cluster != cluster {
+            Marker { format: FORMAT, cluster, ..marker.clone() }.write(layout)
         } else {
             Ok(())
         }
@@ -192,6 +204,6 @@ pub(crate) fn initialize(layout: &Layout, owner: &Owner) -> io::Result<DiskId> {
             break id;
         }
     };
-    Marker { node: owner.node, disk, cluster: owner.cluster.clone() }.write(layout)?;
+    Marker { format: FORMAT, node: owner.node, disk, cluster: owner.cluster.clone() }.write(layout)?;
     Ok(disk)
 }

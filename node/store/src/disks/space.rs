@@ -39,7 +39,10 @@ use crate::threads::Slots;
 pub struct Usage {
     /// Chunks stored.
     pub chunks: u64,
+    /// Their bytes on disk.
     pub bytes: u64,
+    /// The bytes that compression saves.
+    pub saved: u64,
     /// Live names.
     pub files: u64,
     /// Bytes free on the disks that take chunks, and in the database; or below the node's `CAPACITY`, where that is less.
@@ -168,12 +171,13 @@ impl Space {
         let free = if self.db.room() == Room::Enough { free } else { free.min(reserve) };
         let usage = self.db.query(move |db| {
             let free = free.saturating_add(spare_bytes(db)?);
-            let mut totals = db.prepare_cached("SELECT chunks, bytes, names FROM totals")?;
+            let mut totals = db.prepare_cached("SELECT chunks, bytes, names, max(saved, 0) FROM totals")?;
             Ok(totals.query_row([], |row| {
                 let chunks = unsigned_at(row, 0)?;
                 let bytes = unsigned_at(row, 1)?;
                 let files = unsigned_at(row, 2)?;
-                Ok(Usage { chunks, bytes, files, free, reserve, capacity, is_capped: false })
+                let saved = unsigned_at(row, 3)?;
+                Ok(Usage { chunks, bytes, saved, files, free, reserve, capacity, is_capped: false })
             })?)
         });
         Ok(usage.await?.limited(self.capacity.left()))
@@ -195,6 +199,7 @@ impl Space {
             room: Some(room),
             disk: disk.filter(|_| is_disk_the_limit),
             foreign: None,
+            saved: (usage.saved > 0).then_some(usage.saved),
         })
     }
 

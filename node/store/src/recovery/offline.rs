@@ -9,11 +9,12 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kepler_types::chunk::{ChunkId, MAX_CHUNK_BYTES};
+use kepler_types::chunk::ChunkId;
 
 pub use self::database::{Entry, OfflineDatabase};
+use crate::chunks::blobs::chunk_file;
 use crate::chunks::blobs::sealed::file as sealed;
-use crate::error::{DiskError, OpenError};
+use crate::error::{DiskError, OpenError, ReadError};
 use crate::layout::{Layout, if_there};
 
 /// A folder of a node that is not running, or a single database file.
@@ -140,20 +141,16 @@ impl Remains {
     }
 }
 
-/// Reads a chunk or shard from the file in which it was visited.
-pub fn read_chunk_file(piece: &ChunkId, path: &Path) -> Result<Vec<u8>, DiskError> {
+/// Reads the plain bytes of a chunk or shard from the file in which it was visited.
+pub fn read_chunk_file(piece: &ChunkId, path: &Path) -> Result<Vec<u8>, ReadError> {
+    if sealed::name_of(path).is_none() {
+        return chunk_file::read_whole(path, *piece);
+    }
     let read = || -> io::Result<_> {
-        if sealed::name_of(path).is_some() {
-            let slot = sealed::slots(path, &format!("{piece} "))?.pop().ok_or(io::ErrorKind::NotFound)?;
-            return sealed::read_slot(path, slot.offset, slot.size);
-        }
-        let file = File::open(path)?;
-        let size = file.metadata()?.len().min(MAX_CHUNK_BYTES as u64);
-        let mut bytes = Vec::with_capacity(size as usize);
-        io::Read::read_to_end(&mut io::Read::take(file, size), &mut bytes)?;
-        Ok(bytes)
+        let slot = sealed::slots(path, &format!("{piece} "))?.pop().ok_or(io::ErrorKind::NotFound)?;
+        sealed::read_slot(path, slot.offset, slot.size)
     };
-    read().map_err(DiskError::when("read", path))
+    Ok(read().map_err(DiskError::when("read", path))?)
 }
 
 /// The database copies on a chunk disk, sorted by name.

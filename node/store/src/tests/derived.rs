@@ -55,7 +55,8 @@ struct Pair {
 
 fn with_triggers() -> Connection {
     let db = Connection::open_in_memory().unwrap();
-    MIGRATIONS[..21].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+    // Migration 22 drops the triggers.
+    MIGRATIONS[..21].iter().chain(&MIGRATIONS[22..]).for_each(|sql| db.execute_batch(sql).unwrap());
     db
 }
 

@@ -120,6 +120,8 @@ impl Machine {
         let mut files = 0;
         for disk in status(store).await.iter().filter(|disk| disk.state.is_readable()) {
             assert_eq!(self.on(&disk.path).len() as u64, disk.chunks, "{disk:?}");
+            let length = |chunk: &Chunk| fs::metadata(self.file(&disk.path, chunk)).unwrap().len();
+            assert_eq!(self.on(&disk.path).iter().map(length).sum::<u64>(), disk.bytes, "{disk:?}");
             files += disk.chunks;
         }
         assert_eq!(files, self.chunks.len() as u64);
@@ -491,6 +493,38 @@ async fn a_disk_that_takes_no_writes_is_copied_away_and_keeps_its_files_when_it_
     settle(&store).await;
     assert_eq!((states(&store).await, machine.on("a").len()), (vec![OK, OK], files));
     machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn a_drain_keeps_files_compressed_after_compression_was_turned_off() {
+    let (machine, store) = Machine::filled().await;
+    let before = store.space().usage().await.unwrap();
+    store.close().await;
+    let store = Store::open(Config { compresses: false, ..machine.config(&["a", "b"]) }).unwrap().0;
+    machine.command(&store, DiskAction::Drain, "a").await.unwrap();
+    settle(&store).await;
+    assert!(machine.on("a").is_empty() && before.saved > 0);
+    assert_eq!(store.space().usage().await.unwrap().bytes, before.bytes);
+    machine.assert_whole(&store).await;
+}
+
+#[tokio::test]
+async fn an_earlier_marker_is_upgraded_and_a_later_one_is_left_alone() {
+    let (machine, store) = Machine::filled().await;
+    store.close().await;
+    let path = |name: &str| machine.path(name).join("kepler-disk.json");
+    let read = |name| fs::read_to_string(path(name)).unwrap();
+    let current = read("a");
+    fs::write(path("a"), current.replace(r#""format":1,"#, "").replace(r#""id""#, r#""disk""#)).unwrap();
+    let later = read("b").replace(r#""format":1"#, r#""format":2"#);
+    fs::write(path("b"), &later).unwrap();
+    assert_ne!(read("a"), current);
+
+    let store = machine.open(&["a", "b"]).await;
+    assert_eq!([read("a"), read("b")], [current, later]);
+    let disks = status(&store).await;
+    assert_eq!(disks[1].state, OK);
+    assert!(disks.iter().any(|disk| disk.detail.as_ref().is_some_and(|why| why.contains("newer release"))));
 }
 
 #[tokio::test]

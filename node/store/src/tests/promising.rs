@@ -58,9 +58,11 @@ async fn a_file_that_was_changed_or_removed_since_its_hash_is_not_promised() {
 async fn a_failed_read_ends_the_reuse_of_a_hash() {
     let dir = tempfile::tempdir().unwrap();
     let (store, chunk, _) = promised(dir.path()).await;
-    // A short read fails as rot does, and leaves the file's metadata alone.
-    let short = BlobLocation::File(DiskId::DATA_DIR, 1);
-    assert!(matches!(store.chunks().blobs().read(chunk.id(), &short), Err(ReadError::Corrupt(_))));
+    // Hiding the folder fails a read, and leaves the file's metadata alone.
+    let (chunks, hidden) = (dir.path().join("data/chunks"), dir.path().join("hidden"));
+    std::fs::rename(&chunks, &hidden).unwrap();
+    assert!(store.chunks().blobs().read(chunk.id(), &BlobLocation::File(DiskId::DATA_DIR)).is_err());
+    std::fs::rename(&hidden, &chunks).unwrap();
     assert!(store.release().promise(chunk.id(), Vec::new(), PROMISE).await.unwrap());
     assert_eq!(hashes(&store), 3);
 }

@@ -10,7 +10,7 @@ use kepler_types::ring::{Ring, WeightedNode};
 use super::deleting::{CALM, claim, end};
 use super::*;
 
-const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
 async fn sums(store: &Store, grace: Duration) -> Sums {
     store.holdings().sums(Cuts::default(), GcGrace::new(grace), true).await.unwrap()
@@ -45,7 +45,7 @@ async fn settle(store: &Store, holdings: &[Holding]) {
 }
 
 /// Runs a pass, and returns how many chunks it read.
-async fn pass(store: &Store, grace: Duration) -> usize {
+pub(super) async fn pass(store: &Store, grace: Duration) -> usize {
     sums(store, grace).await;
     let pending = read(store, PassScope::default()).await;
     settle(store, &pending).await;
@@ -57,7 +57,7 @@ async fn execute(store: &Store, sql: &str) {
     store.database().execute(move |db| Ok(db.execute_batch(&sql)?)).await.unwrap();
 }
 
-async fn drift(store: &Store) -> u64 {
+pub(super) async fn drift(store: &Store) -> u64 {
     let mut drifted = 0;
     loop {
         let step = store.scrubber().scrub(false, 100).await.unwrap();

@@ -3,6 +3,8 @@
 //! The content is estimated from the stored bytes, as if every chunk had all its pieces. After a join, former owners keep
 //! surplus pieces for the handoff grace; these are left out. While pieces move, no node knows how many each chunk has, and the
 //! plan says so.
+//!
+//! Sizes are those on disk, after compression. The traffic is in plain bytes.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +15,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 
+use crate::compression::scale;
 use crate::outlook;
 use crate::room::ClusterRoom;
 use crate::space::Overhead;
@@ -38,6 +41,7 @@ pub fn plan(
         |form: Redundancy, bytes| Overhead::of(roster.copies(), form.scheme()).content(bytes).unwrap_or(0);
     let copied = Overhead::of(next.copies(), None);
     let wanted = Overhead::of(next.copies(), to.scheme());
+    let all_compress = stored.values().all(|forms| forms.compresses);
 
     let bytes_before = total(&|forms| forms.load.used);
     let mut small = total(&|forms| lasting(forms.load.used, forms.surplus));
@@ -47,14 +51,28 @@ pub fn plan(
         let of_form = |bytes: &BTreeMap<Redundancy, u64>| bytes.get(&form).copied().unwrap_or(0);
         let bytes = total(&|forms| lasting(of_form(&forms.large), of_form(&forms.large_surplus)));
         small = small.saturating_sub(bytes);
-        let after = if form == to && keeps_size(form) { bytes } else { wanted.stored(content(form, bytes)) };
+        // Surplus pieces are taken to compress like the others.
+        let saved = |saved: fn(&Forms) -> &BTreeMap<Redundancy, u64>| {
+            scale(total(&|forms| of_form(saved(forms))), bytes, total(&|forms| of_form(&forms.large)))
+        };
+        let all_saved = saved(|forms| &forms.large_saved);
+        let data_saved = all_saved.saturating_sub(saved(|forms| &forms.parity_saved));
+        let plain = content(form, bytes.saturating_add(all_saved));
+        let (sent, after) = if form == to && keeps_size(form) {
+            (bytes.saturating_add(all_saved), bytes)
+        } else {
+            // New parity is not expected to shrink.
+            let still_saved = if all_compress { data_saved } else { 0 };
+            let saved_after = scale(still_saved, repeats(to, next), repeats(form, roster));
+            (wanted.stored(plain), wanted.stored(plain).saturating_sub(saved_after))
+        };
         bytes_after = bytes_after.saturating_add(after);
         if form == to {
-            bytes_to_move = bytes_to_move.saturating_add(bytes_with_new_owner(roster, next, form, after));
+            bytes_to_move = bytes_to_move.saturating_add(bytes_with_new_owner(roster, next, form, sent));
         } else {
             // Shards are gathered on one node before the new pieces are sent.
-            let gathered = form.scheme().map_or(0, |_| content(form, bytes));
-            bytes_to_move = bytes_to_move.saturating_add(after).saturating_add(gathered);
+            let gathered = form.scheme().map_or(0, |_| plain);
+            bytes_to_move = bytes_to_move.saturating_add(sent).saturating_add(gathered);
         }
     }
     let small_after = if keeps_size(Redundancy::Copies) {
@@ -101,6 +119,11 @@ pub fn plan(
         refusal,
         outlook,
     }
+}
+
+/// How often a form stores each byte of a chunk itself, without parity.
+fn repeats(form: Redundancy, roster: &Roster) -> u64 {
+    if form.scheme().is_some() { 1 } else { roster.copies() as u64 }
 }
 
 /// Of `bytes` that are stored in `form` afterwards, those that get a new owner.
@@ -268,7 +291,7 @@ mod tests {
             roster
                 .members
                 .insert(node, Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity: 1 });
-            let load = Load { used: 610, room: Some(*room), disk: None, foreign: None };
+            let load = Load { used: 610, room: Some(*room), ..Load::default() };
             stored.insert(node, Forms { load, large: [(from, 600)].into(), ..Forms::default() });
         }
         (roster, stored)
@@ -333,6 +356,33 @@ mod tests {
         assert_eq!(plan.warnings, ["fewer disks may be lost than before: 1 instead of 2"]);
         let same = forecast("2+1", "2+1", &[(None, 0); 3]);
         assert_eq!((same.bytes_after, same.bytes_to_move), (1830, 0));
+    }
+
+    #[test]
+    fn parity_of_compressed_data_is_forecast_at_its_plain_size() {
+        // 6,000 plain bytes, which take 600.
+        let (roster, mut stored) = cluster("copies", &[(None, 90_000); 3]);
+        for forms in stored.values_mut() {
+            forms.large_saved = [(Redundancy::Copies, 5_400)].into();
+            forms.compresses = true;
+        }
+        let coded = Redundancy::Coded(Scheme::TwoPlusOne);
+        let after = |stored: &_| plan(&roster, coded, stored, &Health::default()).bytes_after;
+        assert_eq!(after(&stored), 30 + 600 + 3_000);
+        stored.values_mut().take(1).for_each(|forms| forms.compresses = false);
+        assert_eq!(after(&stored), 30 + 9_000);
+    }
+
+    #[test]
+    fn copies_of_compressed_shards_are_forecast_by_the_data_shards() {
+        // 3,000 plain bytes. Their data shards take 600, and their parity 1,200 instead of 1,500.
+        let (roster, mut stored) = cluster("2+1", &[(None, 90_000); 3]);
+        for forms in stored.values_mut() {
+            forms.large_saved = [(roster.redundancy(), 900)].into();
+            forms.parity_saved = [(roster.redundancy(), 100)].into();
+            forms.compresses = true;
+        }
+        assert_eq!(plan(&roster, Redundancy::Copies, &stored, &Health::default()).bytes_after, 30 + 3 * 600);
     }
 
     #[test]

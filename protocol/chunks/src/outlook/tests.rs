@@ -23,7 +23,7 @@ fn filled(roster: &Roster) -> f64 {
     }
     let piece_bytes = pieces.iter().map(|(id, held)| roster.members[id].capacity / held).min().unwrap();
     let content = piece_bytes * chunks * scheme.map_or(1, Scheme::data) as u64;
-    let empty = |entry: &Entry| Load { used: 0, room: Some(entry.capacity), disk: None, foreign: None };
+    let empty = |entry: &Entry| Load { used: 0, room: Some(entry.capacity), ..Load::default() };
     let loads: Vec<Load> = roster.members.values().map(empty).collect();
     content as f64 / space::of(&loads, roster.copies(), scheme).unwrap().free as f64
 }

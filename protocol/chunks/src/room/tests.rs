@@ -14,7 +14,7 @@ fn cluster(machines: usize, goal: Goal, content: u64, other: u64) -> (Roster, Cl
     let roster = goal.outcome(&grown_roster(&vec![100; machines]));
     let load = |(node, share): (NodeId, f64)| {
         let used = ((content * GB) as f64 * share) as u64;
-        (node, Load { used, room: Some((100 - other) * GB - used), disk: None, foreign: Some(0) })
+        (node, Load { used, room: Some((100 - other) * GB - used), foreign: Some(0), ..Load::default() })
     };
     let room = ClusterRoom::new(fitting::shares(&roster).into_iter().map(load).collect());
     (roster, room)

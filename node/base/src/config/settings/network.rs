@@ -140,7 +140,7 @@ pub fn read(reader: &mut Reader) -> NetworkConfig {
                 "Whether to ask the router to forward GOSSIP_PORT and TRANSFER_PORT to this node: on or off",
             )
             .default("off")
-            .parse(|text| match on_or_off(text)? {
+            .parse(|text| match parse::on_or_off(text)? {
                 true if bind.is_loopback() => {
                     Err(format!("needs a BIND_ADDR that the router can reach, such as 0.0.0.0, not {bind}"))
                 }
@@ -152,7 +152,7 @@ pub fn read(reader: &mut Reader) -> NetworkConfig {
                  find members whose address has changed: on or off",
             )
             .default("off")
-            .parse(|text| Ok(on_or_off(text)? && !bind.is_loopback())),
+            .parse(|text| Ok(parse::on_or_off(text)? && !bind.is_loopback())),
     }
 }
 
@@ -190,13 +190,5 @@ fn reachable_host(text: &str) -> Result<Host, String> {
         }
         Ok(host) => Ok(host),
         Err(_) => Err(format!("{} is not an IP address or host name", quoted(text))),
-    }
-}
-
-fn on_or_off(text: &str) -> Result<bool, String> {
-    match text.to_lowercase().as_str() {
-        "off" | "no" | "false" | "0" => Ok(false),
-        "on" | "yes" | "true" | "1" => Ok(true),
-        _ => Err(format!("{} is not on or off", quoted(text))),
     }
 }

@@ -11,6 +11,7 @@ pub struct StorageConfig {
     pub replication_factor: u8,
     pub chunk_size: usize,
     pub background_bytes_per_second: u64,
+    pub compresses: bool,
     pub min_free: u64,
     pub thumbnail_cache: u64,
     pub history_days: u16,
@@ -36,6 +37,10 @@ pub fn read(reader: &mut Reader) -> StorageConfig {
             .default("50")
             .number(1..=1_000_000)
             * 1_000_000,
+        compresses: declare(reader, "COMPRESSION")
+            .help("Whether this node compresses new chunks on its disks: on or off. Stored chunks stay as they are")
+            .default("on")
+            .parse(parse::on_or_off),
         min_free: declare(reader, "MIN_FREE_MB")
             .help("Space that client writes leave free on each disk, in MiB")
             .default("1024")

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::AsyncWriteExt;
+use kepler_chunks::compression::{MAX_FRAME_BYTES, compress};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
@@ -100,6 +101,7 @@ fn offer(size: u64, dots: usize) -> Request {
         recovered: false,
         progress: None,
         checksum: None,
+        frames: None,
     })
 }
 
@@ -142,6 +144,43 @@ async fn only_a_chunk_that_was_cut_here_is_offered_with_a_checksum() {
 }
 
 #[tokio::test]
+async fn a_peer_gets_the_frames_only_if_it_asks_for_them() {
+    let (mut server, _) = server();
+    server.limits = Limits::default();
+    let mut chunk = SlicedChunk::from(Chunk::new(Codec::Raw, vec![7; 300_000].into()));
+    chunk.set_frames(compress(chunk.slices()).collect());
+    for (answer, expected) in
+        [(Reply::Send, chunk.slices()), (Reply::SendFrames, chunk.frames().expect("it has them"))]
+    {
+        let ((io, mut theirs), hop) = (pipe(), Hop::of(peer(), &server));
+        let receiving = async {
+            let _: Request = read_message(&mut theirs, MAX_REQUEST_BYTES).await.expect("it is offered");
+            write_message(&mut theirs, &answer).await.expect("it is read");
+            let mut bytes = vec![0; expected.concat().len()];
+            theirs.read_exact(&mut bytes).await.expect("they are sent");
+            write_message(&mut theirs, &Reply::Stored).await.expect("it is read");
+            bytes
+        };
+        let (bytes, pushed) = tokio::join!(receiving, push(io, &chunk, &[], How::default(), &hop));
+        assert!(pushed.expect("it is stored") && bytes == expected.concat());
+    }
+}
+
+#[tokio::test]
+async fn frames_that_cannot_be_those_of_the_chunk_are_refused() {
+    let (server, store) = server();
+    let Request::Push(plain) = offer(300_000, 1) else { unreachable!("it is a push") };
+    for lengths in [vec![9], vec![9; 3], vec![9, 0], vec![9, MAX_FRAME_BYTES as u32 + 1]] {
+        let (mut io, theirs) = pipe();
+        let request = Request::Push(Offer { frames: Some(lengths), ..plain.clone() });
+        write_message(&mut io, &request).await.expect("it is read");
+        serve(theirs, peer(), &server).await.expect("the exchange is complete");
+        assert_eq!(reply(&mut io).await, Refusal::Malformed.into());
+    }
+    assert_eq!(store.begun.load(Ordering::SeqCst), 0);
+}
+
+#[tokio::test]
 async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_nothing() {
     let (server, store) = server();
     let offers = ["first", "other", "third"].map(|text| Offer {
@@ -152,6 +191,7 @@ async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_not
         recovered: false,
         progress: None,
         checksum: None,
+        frames: None,
     });
     let (mut io, theirs) = pipe();
     let sending = async {

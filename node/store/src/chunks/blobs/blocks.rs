@@ -3,27 +3,20 @@
 //! Hashing a chunk takes ten times as long as checking all its blocks. The checksums are computed from bytes that were
 //! verified, on arrival or during a scrub. If a block fails its checksum, the reader falls back to the whole chunk and its CID.
 
-use std::fs::File;
-use std::io::{self, IoSliceMut};
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt as _;
 
 use kepler_api::DiskId;
 use kepler_types::chunk::{ChunkId, Verifier};
 use kepler_types::crc::Crc64;
 use rusqlite::{Connection, params};
-use rustix::buffer::spare_capacity;
-use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
 
 use super::IN_DATABASE;
+use super::chunk_file::{ChunkFile, ReadMode};
 use crate::database::columns::{one, saturate};
 use crate::error::DatabaseError;
 
 /// Bytes of a block; the last of a chunk may have fewer.
 pub(super) const BLOCK: usize = 64 << 10;
-
-/// Bytes that are read at a time, and checked while the processor still has them.
-const PIECE: u64 = 4 * BLOCK as u64;
 
 /// Sums the blocks of bytes that come in pieces.
 #[derive(Default)]
@@ -103,61 +96,39 @@ pub(super) fn load(
     one(db, sql, params![id.to_string(), saturate(size)], |row| Ok((row.get(0)?, DiskId(row.get(1)?))))
 }
 
-/// Reads `part` in pieces; `None` if the file has another size or was unlinked, or a block fails its checksum.
+/// Reads `part` in pieces; `None` if the piece has another size, its file was unlinked or cannot be read, or a block fails
+/// its checksum.
 pub(super) fn read(
-    file: &File,
+    file: &ChunkFile,
     size: u64,
     part: Range<u64>,
     sums: &[u8],
-    read_at: fn(&File, u64, usize) -> io::Result<Vec<u8>>,
-) -> io::Result<Option<Vec<Vec<u8>>>> {
-    if part.end > size || part.is_empty() {
-        return Ok(None);
+    mode: ReadMode,
+) -> Option<Vec<Vec<u8>>> {
+    if part.end > size || part.is_empty() || file.size().plain != size {
+        return None;
     }
     let block = BLOCK as u64;
     let first = part.start / block;
-    let end = part.end.next_multiple_of(block).min(size);
+    let mut from = first * block;
     let mut expected = sums.chunks_exact(8).skip(first as usize);
     let mut pieces = Vec::new();
-    for from in (first * block..end).step_by(PIECE as usize) {
-        let wanted = PIECE.min(end - from) as usize;
-        let mut bytes = read_at(file, from, wanted)?;
+    for bytes in file.read(from..part.end.next_multiple_of(block).min(size), mode) {
+        let mut bytes = bytes.ok()?;
         let holds = |block| expected.next() == Some(&Crc64::of(block).to_le_bytes());
-        if bytes.len() != wanted || !bytes.chunks(BLOCK).all(holds) {
-            return Ok(None);
+        if !bytes.chunks(BLOCK).all(holds) {
+            return None;
         }
+        let next = from + bytes.len() as u64;
         bytes.truncate((part.end - from) as usize);
         bytes.drain(..part.start.saturating_sub(from) as usize);
         // Memory budgets count its length, not its capacity.
         bytes.shrink_to_fit();
         pieces.push(bytes);
+        from = next;
     }
     // Last: a file system on which this may wait has refused to read without waiting.
-    let metadata = file.metadata()?;
-    Ok((metadata.len() == size && metadata.nlink() > 0).then_some(pieces))
-}
-
-/// Reads what the page cache has of so many bytes, and waits for no disk.
-pub(super) fn read_cached(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; most];
-    let read = preadv2(file, &mut [IoSliceMut::new(&mut bytes)], from, ReadWriteFlags::NOWAIT)?;
-    bytes.truncate(read);
-    Ok(bytes)
-}
-
-/// Reads so many bytes of a file in one go; fewer where it ends before them.
-pub(super) fn read_at(file: &File, from: u64, most: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(most);
-    while bytes.len() < most {
-        let next = from + bytes.len() as u64;
-        match pread(file, spare_capacity(&mut bytes), next) {
-            Ok(0) => break,
-            Ok(_) | Err(Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    bytes.truncate(most);
-    Ok(bytes)
+    file.is_current().then_some(pieces)
 }
 
 #[cfg(test)]
@@ -180,9 +151,8 @@ mod tests {
         assert_eq!(sums.len(), 10 * 8);
         let part = |range: Range<usize>| {
             let range = range.start as u64..range.end as u64;
-            read(&File::open(&path).unwrap(), size, range, &sums, read_at)
-                .unwrap()
-                .map(|pieces| pieces.concat())
+            let file = ChunkFile::open(&path, ChunkId::LEAST).unwrap();
+            read(&file, size, range, &sums, ReadMode::Blocking).map(|pieces| pieces.concat())
         };
         std::fs::write(&path, &bytes).unwrap();
         for range in [

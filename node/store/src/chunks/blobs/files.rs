@@ -6,19 +6,22 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
+use bytes::Bytes;
 use kepler_api::DiskId;
-use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
-use kepler_types::sliced::SlicedChunk;
+use kepler_chunks::compression::{self, FRAME_BYTES, FrameDecoder, FrameTable, StoredSize};
+use kepler_types::chunk::{Chunk, ChunkId, Verifier};
+use kepler_types::sliced::{SlicedChunk, cut};
 
-use super::blocks::{BlockHasher, read_at};
+use super::blocks::BlockHasher;
+use super::chunk_file::{self, ChunkFile, ReadMode};
 use super::direct::Appender;
 use crate::disks::gate::Turn;
 use crate::disks::set::Claim;
@@ -29,9 +32,6 @@ use crate::threads::Slots;
 
 /// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
 const LIST_FOLDER_FROM: usize = 4;
-
-/// Bytes of a file that are read and compared at a time.
-const COMPARED_AT_ONCE: usize = 256 << 10;
 
 /// Tells temporary files of one process apart.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -48,6 +48,10 @@ pub struct Sink {
     verifier: Option<Verifier>,
     /// Whether the file stays in the page cache.
     is_cached: bool,
+    /// Whether plain bytes are compressed if their sample shrinks.
+    may_compress: bool,
+    /// Of the frames so far; `None` while the file is plain.
+    table: Option<FrameTable>,
     blocks: BlockHasher,
     room: SpaceReservation,
     claim: Arc<Claim>,
@@ -56,6 +60,7 @@ pub struct Sink {
 /// A durable file. It holds its share of `CAPACITY`, so keep it until the chunk's row is committed.
 pub struct DurableFile {
     pub disk: DiskId,
+    pub size: StoredSize,
     /// The checksums of its blocks; empty if the file already existed.
     pub sums: Vec<u8>,
     _held: Option<(SpaceReservation, Arc<Claim>)>,
@@ -63,8 +68,8 @@ pub struct DurableFile {
 
 impl DurableFile {
     /// A file that already existed.
-    pub const fn earlier(disk: DiskId) -> Self {
-        Self { disk, sums: Vec::new(), _held: None }
+    pub const fn earlier(disk: DiskId, size: StoredSize) -> Self {
+        Self { disk, size, sums: Vec::new(), _held: None }
     }
 }
 
@@ -116,6 +121,8 @@ impl Sink {
             kept: false,
             verifier,
             is_cached,
+            may_compress: false,
+            table: None,
             blocks,
             room,
             claim,
@@ -135,17 +142,55 @@ impl Sink {
         self.is_cached = false;
     }
 
-    pub fn write(&mut self, pieces: &[impl AsRef<[u8]>]) -> Result<(), WriteError> {
-        for bytes in pieces.iter().map(AsRef::as_ref) {
-            self.written = self.written.saturating_add(bytes.len() as u64);
-            if self.written > self.expected {
+    /// Decides whether plain bytes may be compressed. Call it before the first byte.
+    pub const fn set_compression(&mut self, may_compress: bool) {
+        self.may_compress = may_compress;
+    }
+
+    /// Appends plain bytes. Each call but the last must bring whole frames, and the first one at least a MiB.
+    pub fn write(&mut self, pieces: &[Bytes]) -> Result<(), WriteError> {
+        if self.table.is_some()
+            || self.written == 0 && self.may_compress && compression::is_worthwhile(pieces)
+        {
+            return self.write_frames(compression::compress(pieces));
+        }
+        pieces.iter().try_for_each(|bytes| self.check(bytes))?;
+        self.append(pieces)
+    }
+
+    /// Appends compressed frames. What they decode to is verified, so a fault of the compressor is never acknowledged.
+    pub fn write_frames(&mut self, frames: impl IntoIterator<Item = Bytes>) -> Result<(), WriteError> {
+        debug_assert!(self.written == 0 || self.table.is_some(), "a file has one form");
+        self.verifier.get_or_insert_with(|| Verifier::new(self.id, self.expected, None));
+        let mut decoder = FrameDecoder::default();
+        let mut buffer = vec![0; FRAME_BYTES];
+        for frame in frames {
+            let plain = &mut buffer[..FRAME_BYTES.min((self.expected - self.written) as usize)];
+            if plain.is_empty() {
                 return Err(self.wrong_size());
             }
-            match &mut self.verifier {
-                Some(verifier) => self.blocks.update_with(verifier, bytes),
-                None => self.blocks.update(bytes),
-            }
+            decoder.decode(self.id, &frame, plain)?;
+            self.check(plain)?;
+            self.table.get_or_insert_with(|| FrameTable::new(self.id, self.expected as u32)).push(&frame);
+            self.append(&[frame])?;
         }
+        Ok(())
+    }
+
+    /// Counts, verifies and sums the next plain bytes.
+    fn check(&mut self, plain: &[u8]) -> Result<(), WriteError> {
+        self.written = self.written.saturating_add(plain.len() as u64);
+        if self.written > self.expected {
+            return Err(self.wrong_size());
+        }
+        match &mut self.verifier {
+            Some(verifier) => self.blocks.update_with(verifier, plain),
+            None => self.blocks.update(plain),
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, pieces: &[impl AsRef<[u8]>]) -> Result<(), WriteError> {
         let appended = self.appender.append(pieces).inspect_err(|_| self.note_failure());
         Ok(appended.map_err(DiskError::when("write", &self.path))?)
     }
@@ -156,10 +201,16 @@ impl Sink {
             return Err(self.wrong_size());
         }
         self.verifier.take().map_or(Ok(()), Verifier::finish)?;
+        let mut size = StoredSize::uncompressed(self.expected);
+        if let Some(table) = self.table.take() {
+            let encoded = table.encode();
+            size.on_disk = table.frames_length() + encoded.len() as u64;
+            self.append(&[encoded])?;
+        }
         self.make_durable().inspect_err(|_| self.note_failure())?;
         let sums = std::mem::take(&mut self.blocks).finish();
         let room = std::mem::take(&mut self.room);
-        Ok(DurableFile { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
+        Ok(DurableFile { disk: self.claim.disk.id, size, sums, _held: Some((room, self.claim.clone())) })
     }
 
     /// Most of a disk's first 65,536 chunks need a new folder. Its two entries are synced beside the file, and not before it.
@@ -193,7 +244,7 @@ impl Sink {
         let path = self.claim.layout.chunk(&self.id);
         let has_predecessor = path.exists();
         // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
-        if has_predecessor && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
+        if has_predecessor && matches!(read_path(&path, self.id), Err(ReadError::Io(_))) {
             quarantine_file(&self.claim.layout, self.id).map_err(DiskError::when("quarantine", &path))?;
         }
         match fs::rename(&self.path, &path) {
@@ -261,36 +312,37 @@ fn sync_parents(folder: &Path) -> Result<(), DiskError> {
 }
 
 /// Reads a chunk and verifies it.
-pub(super) fn read(layout: &Layout, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
-    read_path(&layout.chunk(&id), id, size)
+pub(super) fn read(layout: &Layout, id: ChunkId) -> Result<Chunk, ReadError> {
+    read_path(&layout.chunk(&id), id)
 }
 
-/// Reads a file that should hold a chunk of `size` bytes, and verifies it.
-pub(super) fn read_path(path: &Path, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
-    // A file that grew is corrupt: one byte more than the row says is enough to see it.
-    let limit = usize::try_from(size).unwrap_or(MAX_CHUNK_BYTES).min(MAX_CHUNK_BYTES) + 1;
-    match File::open(path).and_then(|file| read_at(&file, 0, limit)) {
-        Ok(bytes) => Ok(Chunk::verify(id, bytes.into())?),
-        Err(error) if error.kind() == ErrorKind::NotFound => Err(ReadError::Missing(id)),
-        Err(error) => Err(DiskError::when("read", path)(error).into()),
-    }
+/// Reads a file that should hold a chunk, and verifies it.
+pub(super) fn read_path(path: &Path, id: ChunkId) -> Result<Chunk, ReadError> {
+    Ok(Chunk::verify(id, chunk_file::read_whole(path, id)?.into())?)
 }
 
-/// Whether the chunk's file has exactly these bytes.
-pub(super) fn is_same(layout: &Layout, chunk: &SlicedChunk) -> io::Result<bool> {
-    let Some(mut file) = if_there(File::open(layout.chunk(&chunk.id())))? else { return Ok(false) };
-    if file.metadata()?.len() != chunk.size() as u64 {
-        return Ok(false);
+/// The size of the chunk's file, if that can be read and has exactly these bytes.
+pub(super) fn size_if_same(layout: &Layout, chunk: &SlicedChunk) -> Option<StoredSize> {
+    let file = ChunkFile::open(&layout.chunk(&chunk.id()), chunk.id()).ok()?;
+    if file.size().plain != chunk.size() as u64 {
+        return None;
     }
-    let mut buffer = vec![0; COMPARED_AT_ONCE];
-    for expected in chunk.slices().iter().flat_map(|slice| slice.chunks(COMPARED_AT_ONCE)) {
-        let found = &mut buffer[..expected.len()];
-        file.read_exact(found)?;
-        if found != expected {
-            return Ok(false);
+    let mut from = 0;
+    for found in file.read(0..file.size().plain, ReadMode::Blocking) {
+        let found = found.ok()?;
+        let mut rest = &found[..];
+        for expected in cut(chunk.slices(), from..from + found.len()) {
+            rest = rest.strip_prefix(&expected[..])?;
         }
+        from += found.len();
     }
-    Ok(true)
+    Some(file.size())
+}
+
+/// The size of a chunk's file; `None` if there is none.
+pub(super) fn size(layout: &Layout, id: ChunkId) -> Option<StoredSize> {
+    let path = layout.chunk(&id);
+    Some(chunk_file::size_of(&path, id, fs::metadata(&path).ok()?.len()))
 }
 
 /// Those of `ids` whose file exists.
@@ -328,7 +380,7 @@ pub(super) fn unlink(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
 /// Visits the chunk files. A file's size is looked up only on demand, and is `None` if it was removed meanwhile.
 pub(super) fn scan(
     layout: &Layout,
-    mut visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
+    mut visit: impl FnMut(ChunkId, &dyn Fn() -> Option<StoredSize>) -> Result<(), OpenError>,
 ) -> Result<(), OpenError> {
     let mut folders = vec![layout.chunks()];
     while let Some(folder) = folders.pop() {
@@ -339,7 +391,7 @@ pub(super) fn scan(
             if kind.is_dir() {
                 folders.push(path);
             } else if let Some(id) = layout.parse(&path).filter(|_| kind.is_file()) {
-                visit(id, &|| Some(entry.metadata().ok()?.len()))?;
+                visit(id, &|| Some(chunk_file::size_of(&path, id, entry.metadata().ok()?.len())))?;
             }
         }
     }

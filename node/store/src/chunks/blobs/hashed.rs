@@ -30,6 +30,11 @@ pub(crate) struct FileState {
 }
 
 impl FileState {
+    /// The length of the file.
+    pub(crate) const fn length(&self) -> u64 {
+        self.size
+    }
+
     /// When the file was written, in milliseconds of the wall clock.
     pub(crate) const fn modified_millis(&self) -> i64 {
         self.modified.0.saturating_mul(1_000).saturating_add(self.modified.1 / 1_000_000)

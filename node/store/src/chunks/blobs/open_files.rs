@@ -2,12 +2,13 @@
 //! another, and opening the file takes longer than the read.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::sync::Arc;
 
 use kepler_api::DiskId;
 use kepler_types::chunk::ChunkId;
 use parking_lot::Mutex;
+
+use super::chunk_file::ChunkFile;
 
 /// The most files that are kept open.
 const MOST: usize = 128;
@@ -17,7 +18,7 @@ const MOST: usize = 128;
 pub(super) struct OpenChunk {
     pub id: ChunkId,
     pub disk: DiskId,
-    pub file: File,
+    pub file: ChunkFile,
     /// Of its blocks, one after another.
     pub sums: Vec<u8>,
 }
@@ -44,7 +45,7 @@ impl OpenFiles {
             if open.len() > MOST { open.pop_back() } else { None }
         };
         drop(last);
-        if !is_linked(&chunk.file) {
+        if !chunk.file.is_current() {
             self.forget(&chunk.id);
         }
     }
@@ -65,12 +66,6 @@ impl OpenFiles {
     }
 }
 
-/// Whether a file still has a name.
-fn is_linked(file: &File) -> bool {
-    use std::os::unix::fs::MetadataExt as _;
-    file.metadata().is_ok_and(|metadata| metadata.nlink() > 0)
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
@@ -85,12 +80,13 @@ mod tests {
         let open = |number: usize| {
             let path = folder.path().join(number.to_string());
             let id = ChunkId::of(Codec::Raw, &number.to_be_bytes());
+            std::fs::write(&path, b"").unwrap();
             (
                 path.clone(),
                 Arc::new(OpenChunk {
                     id,
                     disk: DiskId::DATA_DIR,
-                    file: File::create(path).unwrap(),
+                    file: ChunkFile::open(&path, id).unwrap(),
                     sums: Vec::new(),
                 }),
             )

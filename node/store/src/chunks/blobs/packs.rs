@@ -19,7 +19,7 @@ use rusqlite::{Connection, params};
 use rustix::fs::{FallocateFlags, fallocate};
 use tracing::warn;
 
-use super::blocks::read_at;
+use super::chunk_file::read_at;
 use crate::database::columns::{all, one, saturate};
 use crate::error::{DatabaseError, DiskError};
 use crate::layout::{Layout, create_folders, if_there, sync_folder};

@@ -112,7 +112,7 @@ impl PageReader<'_> {
     fn add(&mut self, chunk: ChunkId, text: &str) -> Result<(), DatabaseError> {
         let mut statement = self.db.prepare_cached(
 "SELECT gone, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at,
-                 verified_at, disk, counted, changed NOTNULL FROM chunks
+                 verified_at, disk, counted, changed NOTNULL, size - saved FROM chunks
              LEFT JOIN unreferenced ON unreferenced.chunk_id = id LEFT JOIN surplus ON surplus.chunk_id = id
              LEFT JOIN pending_chunks ON pending_chunks.chunk_id = id WHERE id = ?1")?;
         let mut rows = statement.query([text])?;
@@ -139,7 +139,7 @@ impl PageReader<'_> {
                 let holds = kept.into_iter().filter(hold::is_hold).collect();
                 self.read.unnamed.push(UnreferencedChunk {
                     chunk,
-                    size: holding.size,
+                    size: holding.on_disk,
                     disk,
                     is_in_doubt: holding.recovered,
                     holds,
@@ -158,6 +158,7 @@ impl PageReader<'_> {
         let mut holding = Holding {
             chunk,
             size: 0,
+            on_disk: 0,
             file: false,
             unreadable: false,
             kept: false,
@@ -226,6 +227,7 @@ fn holding(chunk: ChunkId, row: &Row<'_>, now: i64) -> Result<Holding, DatabaseE
     Ok(Holding {
         chunk,
         size: unsigned_at(row, 1)?,
+        on_disk: unsigned_at(row, 12)?,
         file: row.get(3)? && !unreadable,
         unreadable,
         kept: recovered,

@@ -13,7 +13,7 @@ use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 
 /// The chunks that are garbage or have changed since the last pass, and those of the versions that have ended since.
-const CANDIDATES: &str = "SELECT id, size FROM chunks WHERE recovered = 0 AND id IN (
+const CANDIDATES: &str = "SELECT id, size - saved FROM chunks WHERE recovered = 0 AND id IN (
          SELECT chunk_id FROM unreferenced UNION ALL SELECT chunk_id FROM pending_chunks
          UNION ALL SELECT id FROM ended_dots CROSS JOIN chunks ON file_id = dot WHERE since ISNULL
          UNION ALL SELECT chunk_id FROM ended_dots CROSS JOIN chunk_references USING (dot) WHERE since ISNULL

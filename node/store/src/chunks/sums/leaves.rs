@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::LazyLock;
 
+use kepler_chunks::compression::StoredSize;
 use kepler_chunks::replicator::holding::Item;
 use kepler_chunks::replicator::sums::{Cuts, LEAVES, LeafSums, first_key_of, id_at, leaf_of};
 use kepler_types::chunk::{ChunkId, Codec};
@@ -11,7 +12,7 @@ use rusqlite::{Connection, params};
 
 use super::{STEP, in_steps};
 use crate::database::Database;
-use crate::database::columns::{all, chunk_at, decode, encode, one, unsigned_at};
+use crate::database::columns::{all, chunk_at, decode, encode, one, size_at};
 use crate::error::DatabaseError;
 
 const CODECS: [Codec; 2] = [Codec::Raw, Codec::DagPb];
@@ -118,15 +119,15 @@ pub(super) fn rebuild(db: &Connection, cuts: &Cuts, leaf: u16) -> Result<usize, 
 }
 
 /// The pieces that a leaf's record should count, with their sizes.
-pub(super) fn counted_in(db: &Connection, leaf: u16) -> Result<Vec<(Item, u64)>, DatabaseError> {
-    let sql = "SELECT id, counted, size FROM chunks WHERE id > ?1 AND id < ?2 AND counted NOT NULL
-         UNION ALL SELECT chunk_id, was_counted, had_size FROM pending_chunks
+pub(super) fn counted_in(db: &Connection, leaf: u16) -> Result<Vec<(Item, StoredSize)>, DatabaseError> {
+    let sql = "SELECT id, counted, size, saved FROM chunks WHERE id > ?1 AND id < ?2 AND counted NOT NULL
+         UNION ALL SELECT chunk_id, was_counted, had_size, had_saved FROM pending_chunks
          WHERE chunk_id > ?1 AND chunk_id < ?2 AND was_counted NOT NULL";
     let mut pieces = Vec::new();
     for span in CODECS.map(|codec| IdSpan::new(codec, leaf)) {
         pieces.extend(all(db, sql, [span.start, span.end], |row| {
             let item = Item { chunk: chunk_at(row, 0)?, references: row.get::<_, i64>(1)?.cast_unsigned() };
-            Ok((item, unsigned_at(row, 2)?))
+            Ok((item, size_at(row, 2)?))
         })?);
     }
     Ok(pieces)

@@ -26,7 +26,7 @@ use crate::catalog::{CatalogMemory, SqlStorage, cluster};
 use crate::chunks::blobs::Blobs;
 use crate::chunks::references::{Judge, doubt_all, insert_references};
 use crate::chunks::{insert_row, restored};
-use crate::database::columns::{chunk_at, meta, parse, unsigned_at};
+use crate::database::columns::{chunk_at, meta, parse, size_at};
 use crate::database::schema;
 use crate::disks::set::{Disk, NewerCopy};
 use crate::error::DatabaseError;
@@ -161,13 +161,14 @@ fn merge_names(db: &Connection, copy: &Connection) -> Result<CopyRelation> {
 /// Drops the rows of the chunk files that were deleted after this database was last in use. A hold would count them.
 fn drop_collected_chunks(db: &Connection, copy: &Connection, blobs: &Blobs) -> Result<(), DatabaseError> {
     let mut in_copy = copy.prepare("SELECT 1 FROM chunks WHERE id = ?1")?;
-    let mut files = db.prepare("SELECT id, disk, size FROM chunks WHERE packed ISNULL AND gone = 0")?;
+    let mut files =
+        db.prepare("SELECT id, disk, size, saved FROM chunks WHERE packed ISNULL AND gone = 0")?;
     let mut rows = files.query([])?;
     let mut collected = Vec::new();
     while let Some(row) = rows.next()? {
         let id = chunk_at(row, 0)?;
         if !in_copy.exists([id.to_string()])?
-            && !blobs.exists(&id, None, DiskId(row.get(1)?), unsigned_at(row, 2)?)
+            && !blobs.exists(&id, None, DiskId(row.get(1)?), size_at(row, 2)?)
         {
             collected.push(id);
         }

@@ -20,7 +20,7 @@ use tracing::info;
 use super::{Disks, UpkeepOutcome, chunks_on, stocks};
 use crate::chunks::blobs::BlobLocation;
 use crate::chunks::blobs::sealed::table::SealedPack;
-use crate::chunks::{find, set_disk};
+use crate::chunks::{find, set_file};
 use crate::disks::set::{Disk, DrainPass};
 use crate::disks::space::capacity::SpaceReservation;
 use crate::error::{DiskCommandError, DiskError, ReadError, SpaceShortage, WriteError};
@@ -161,9 +161,9 @@ impl Disks {
 
     /// Moves one chunk's file to another disk. Blocks. The caller holds the chunk's lock.
     fn move_file(&self, id: ChunkId, from: DiskId) -> Result<MoveOutcome, WriteError> {
-        if self.db.read_now(|db| find(db, &id))?.is_none_or(|held| held.disk != from) {
+        let Some(held) = self.db.read_now(|db| find(db, &id))?.filter(|held| held.disk == from) else {
             return Ok(MoveOutcome::Away);
-        }
+        };
         let chunk = match self.chunks.read_verified(id) {
             Ok(chunk) => chunk,
             Err(ReadError::Database(error)) => return Err(error.into()),
@@ -173,16 +173,19 @@ impl Disks {
             }
         };
         let size = chunk.bytes().len() as u64;
-        let written = self.space.outside_reserve().on_a_disk(&id, size, |claim| {
+        let written = self.space.outside_reserve().on_a_disk(&id, held.on_disk, |claim| {
             // The chunk already counts against `CAPACITY`.
             let mut sink = self.blobs.create(claim, id, size, true, SpaceReservation::default())?;
             // So that it is read back from the disk.
             sink.leave_uncached();
-            sink.write(&[chunk.bytes()])?;
+            // The file keeps its form, so that it takes the room which the drain was checked for.
+            sink.set_compression(held.on_disk != held.size);
+            sink.write(std::slice::from_ref(chunk.bytes()))?;
             self.blobs.finish(sink)
         })?;
         let to = written.disk;
-        if let Err(error) = self.blobs.read(id, &BlobLocation::File(to, size)) {
+        let new_size = written.size;
+        if let Err(error) = self.blobs.read(id, &BlobLocation::File(to)) {
             self.blobs.disks().update(to, |state| state.needs_scan = true);
             let path = self
                 .blobs
@@ -191,7 +194,7 @@ impl Disks {
                 .map_or_else(|| Layout::relative(&id).into(), |layout| layout.chunk(&id));
             return Err(DiskError::when("read back", &path)(std::io::Error::other(error)).into());
         }
-        match self.db.execute_now(move |db| set_disk(db, &id, to)) {
+        match self.db.execute_now(move |db| set_file(db, &id, to, new_size)) {
             // The old disk was lost meanwhile, and the row with it. A scan gives the new file one.
             Ok(Some(disk)) if disk == to => self.blobs.disks().update(to, |state| state.needs_scan = true),
             Ok(superfluous) => {

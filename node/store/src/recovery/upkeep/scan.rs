@@ -5,13 +5,14 @@
 //! verified. A disk that returns keeps its own, which frees the disks that repair has filled meanwhile.
 
 use kepler_api::DiskId;
+use kepler_chunks::compression::StoredSize;
 use kepler_types::chunk::ChunkId;
 use rusqlite::Connection;
 use tracing::{info, warn};
 
 use super::{Disks, stocks};
 use crate::chunks::blobs::{BlobLocation, Blobs};
-use crate::chunks::{insert_row, set_disk};
+use crate::chunks::{insert_found_file, set_file};
 use crate::database::columns::one;
 use crate::disks::set::Disk;
 use crate::error::{DatabaseError, OpenError, ReadError};
@@ -37,15 +38,6 @@ fn placed(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<RecordedLocatio
     }))
 }
 
-/// Inserts the row of a file that was found, unless its chunk has one. Returns whether it did.
-fn adopt(db: &Connection, id: &ChunkId, size: u64, disk: DiskId) -> Result<bool, DatabaseError> {
-    let is_new = insert_row(db, id, size, None, true, &[])?;
-    if is_new {
-        set_disk(db, id, disk)?;
-    }
-    Ok(is_new)
-}
-
 /// At a start: indexes the disks of which the database knows no chunk, so that their chunks are not fetched again.
 pub fn index_unknown_disks(db: &Connection, blobs: &Blobs) -> Result<(), OpenError> {
     let known = stocks(db)?;
@@ -53,7 +45,7 @@ pub fn index_unknown_disks(db: &Connection, blobs: &Blobs) -> Result<(), OpenErr
         let mut found = 0;
         let scanned = blobs.scan(disk.id, |id, size| {
             let Some(size) = size() else { return Ok(()) };
-            found += u64::from(adopt(db, &id, size, disk.id)?);
+            found += u64::from(insert_found_file(db, &id, disk.id, size, true)?);
             Ok(())
         });
         match scanned {
@@ -114,7 +106,7 @@ impl Disks {
             let mut adopted = 0;
             let mut others = Vec::new();
             for (id, size) in files {
-                if adopt(db, &id, size, on)? { adopted += 1 } else { others.push(id) }
+                if insert_found_file(db, &id, on, size, true)? { adopted += 1 } else { others.push(id) }
             }
             if adopted > 0 {
                 references.count_doubt();
@@ -137,9 +129,13 @@ impl Disks {
         if self.db.execute_now(move |db| placed(db, &id, on))? != RecordedLocation::Elsewhere {
             return Ok(());
         }
-        if on != DiskId::DATA_DIR && disk.state().takes_chunks() && self.is_intact(id, on) {
+        if on != DiskId::DATA_DIR
+            && disk.state().takes_chunks()
+            && let Some(size) = self.size_if_intact(id, on)
+        {
             // A packed chunk cannot be pointed at a file.
-            let other = self.db.execute_now(move |db| set_disk(db, &id, on))?.filter(|other| *other != on);
+            let other =
+                self.db.execute_now(move |db| set_file(db, &id, on, size))?.filter(|other| *other != on);
             if let Some(other) = other {
                 self.blobs.remove_second_file(id, other);
                 return Ok(());
@@ -150,10 +146,12 @@ impl Disks {
             Err(ReadError::Database(error)) => return Err(error),
             Err(ReadError::Io(error)) if error.is_transient() => disk.update(|state| state.needs_scan = true),
             Err(_) => {
-                if self.is_intact(id, on) {
+                if let Some(size) = self.size_if_intact(id, on) {
                     // A packed chunk cannot be pointed at a file, which then stays until that chunk has been repaired.
-                    let damaged =
-                        self.db.execute_now(move |db| set_disk(db, &id, on))?.filter(|other| *other != on);
+                    let damaged = self
+                        .db
+                        .execute_now(move |db| set_file(db, &id, on, size))?
+                        .filter(|other| *other != on);
                     if let Some(Err(error)) = damaged.map(|other| self.blobs.quarantine_file(id, other)) {
                         warn!(chunk = %id, %error, "could not quarantine");
                     }
@@ -163,9 +161,9 @@ impl Disks {
         Ok(())
     }
 
-    /// Whether a disk has a durable file with the chunk's bytes, whatever the database says.
-    fn is_intact(&self, id: ChunkId, disk: DiskId) -> bool {
-        let size = self.blobs.durable_size(&id, disk);
-        size.is_some_and(|size| self.blobs.read(id, &BlobLocation::File(disk, size)).is_ok())
+    /// The size of a disk's durable file with the chunk's bytes, whatever the database says.
+    fn size_if_intact(&self, id: ChunkId, disk: DiskId) -> Option<StoredSize> {
+        let size = self.blobs.durable_size(&id, disk)?;
+        self.blobs.read(id, &BlobLocation::File(disk)).is_ok().then_some(size)
     }
 }

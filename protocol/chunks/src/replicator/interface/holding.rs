@@ -28,6 +28,8 @@ pub struct Holding {
     pub chunk: ChunkId,
     /// Its size in bytes.
     pub size: u64,
+    /// The room that it takes, after compression.
+    pub on_disk: u64,
     /// Whether its file is in its folder, and is not `unreadable`.
     pub file: bool,
     /// Whether its last read failed. Its bytes stay on the disk, but it does not count as a copy.

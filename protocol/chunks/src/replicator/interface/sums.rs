@@ -21,6 +21,7 @@ use minicbor::{Decode, Encode};
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix, hash_of};
 use super::message::Item;
 use crate::coding::is_codable;
+use crate::compression::StoredSize;
 
 /// The leaves of the comparison tree.
 pub const LEAVES: u16 = 1 << (4 * MAX_DEPTH);
@@ -127,6 +128,7 @@ pub struct KeyRange {
     pub(crate) form: Option<Redundancy>,
     #[n(3)]
     pub(crate) fingerprint: Fingerprint,
+    /// The room that they take.
     #[n(4)]
     pub(crate) bytes: u64,
 }
@@ -160,27 +162,27 @@ impl LeafSums {
         self.0.iter().all(|range| range.last <= cuts.around(range.first).1)
     }
 
-    /// Counts a piece of `size` bytes.
-    pub fn add(&mut self, cuts: &Cuts, item: &Item, size: u64) {
-        let place = self.place_of(item, size).unwrap_or_else(|| self.open(cuts, item, size));
+    /// Counts a piece.
+    pub fn add(&mut self, cuts: &Cuts, item: &Item, size: StoredSize) {
+        let place = self.place_of(item, size.plain).unwrap_or_else(|| self.open(cuts, item, size.plain));
         let range = &mut self.0[place];
         range.fingerprint.add(1, hash_of(&item.chunk, item.references));
-        range.bytes = range.bytes.saturating_add(size);
+        range.bytes = range.bytes.saturating_add(size.on_disk);
     }
 
     /// Undoes [`LeafSums::add`].
-    pub fn remove(&mut self, item: &Item, size: u64) {
-        let Some(place) = self.place_of(item, size) else { return };
+    pub fn remove(&mut self, item: &Item, size: StoredSize) {
+        let Some(place) = self.place_of(item, size.plain) else { return };
         let range = &mut self.0[place];
         range.fingerprint.add(1_u64.wrapping_neg(), hash_of(&item.chunk, item.references).wrapping_neg());
-        range.bytes = range.bytes.saturating_sub(size);
+        range.bytes = range.bytes.saturating_sub(size.on_disk);
         if range.fingerprint.count == 0 {
             self.0.remove(place);
         }
     }
 
     /// Whether it counts exactly these pieces, each with its size.
-    pub fn is_sum_of(&self, pieces: &[(Item, u64)]) -> bool {
+    pub fn is_sum_of(&self, pieces: &[(Item, StoredSize)]) -> bool {
         let emptied = |range: &KeyRange| KeyRange { fingerprint: Fingerprint::default(), bytes: 0, ..*range };
         let mut again = Self(self.0.iter().map(emptied).collect());
         let cuts = Cuts::default();
@@ -220,18 +222,20 @@ mod tests {
 
     #[test]
     fn ranges_of_different_rings_do_not_overlap_and_a_token_ends_its_range() {
-        let piece = |key| (Item { chunk: id_at(Codec::Raw, key), references: key }, 5);
+        let size = StoredSize { plain: 5, on_disk: 2 };
+        let piece = |key| (Item { chunk: id_at(Codec::Raw, key), references: key }, size);
         let narrow = Cuts([10, 20].into());
         let wide = Cuts::default();
         let mut leaf = LeafSums::default();
         for (cuts, key) in [(&narrow, 20), (&wide, 21), (&wide, 10), (&wide, 11)] {
-            leaf.add(cuts, &piece(key).0, 5);
+            leaf.add(cuts, &piece(key).0, size);
         }
         let starts: Vec<_> = leaf.0.iter().map(|range| (range.first, range.fingerprint.count)).collect();
         assert_eq!(starts, [(11, 2), (21, 1), (0, 1)]);
+        assert_eq!(leaf.0[0].bytes, 4);
         assert!(leaf.fits(&narrow) && leaf.fits(&wide) && !leaf.fits(&Cuts([19].into())));
-        leaf.remove(&piece(20).0, 5);
-        leaf.remove(&piece(21).0, 5);
+        leaf.remove(&piece(20).0, size);
+        leaf.remove(&piece(21).0, size);
         assert!(leaf.is_sum_of(&[10, 11].map(piece)));
         assert!(!leaf.is_sum_of(&[10, 12].map(piece)) && !leaf.is_sum_of(&[10, 11, 21].map(piece)));
     }

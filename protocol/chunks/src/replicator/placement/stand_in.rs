@@ -58,7 +58,7 @@ impl Replicator {
     pub(crate) fn count_stand_in(&mut self, holding: &Holding, is_mine: bool) {
         let is_uncoded = holding.chunk.shard().is_none() && self.rings.is_striped(holding);
         if holding.file && (!is_mine || is_uncoded) {
-            self.pass.counting.stand_in_bytes += holding.size;
+            self.pass.counting.stand_in_bytes += holding.on_disk;
         }
     }
 }

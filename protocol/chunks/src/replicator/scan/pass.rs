@@ -157,7 +157,7 @@ impl Replicator {
 
     /// Decides what one local piece needs: garbage collection, a stripe survey, a fetch, a survey of its owners, or a release.
     fn process_holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
-        let Holding { chunk, size, kept, .. } = *holding;
+        let Holding { chunk, on_disk, kept, .. } = *holding;
         self.pass.counting.recovered |= holding.recovered;
         self.pass.counting.unreadable += u64::from(kept && holding.unreadable);
         self.pass.counting.has_missing |= kept && !holding.file;
@@ -184,8 +184,8 @@ impl Replicator {
             (true, None) => {}
         }
         if kept && holding.file {
-            self.count_awaited(&chunk, 1, size);
-            self.count_foreign(&chunk, size);
+            self.count_awaited(&chunk, 1, on_disk);
+            self.count_foreign(&chunk, on_disk);
         }
         self.count_unconverted(holding);
         self.count_stand_in(holding, mine);

@@ -258,7 +258,7 @@ impl Replicator {
             && let Some(Round { tally, .. }) = &mut self.stripes.round
         {
             tally.unconverted += 1;
-            tally.unconverted_bytes += size;
+            tally.unconverted_bytes += holding.on_disk;
         }
     }
 

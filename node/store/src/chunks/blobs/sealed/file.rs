@@ -12,7 +12,7 @@ use kepler_staged::StagedFile;
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use rustix::fs::{Advice, fadvise};
 
-use crate::chunks::blobs::blocks::read_at;
+use crate::chunks::blobs::chunk_file::read_at;
 use crate::layout::{Layout, create_folders, if_there, sync_folder};
 
 /// No file is longer.

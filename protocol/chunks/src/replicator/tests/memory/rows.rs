@@ -251,6 +251,7 @@ impl ChunkRows {
                 Holding {
                     chunk: *chunk,
                     size: if here { row.size } else { 0 },
+                    on_disk: if here { row.size } else { 0 },
                     file: row.counts() && (row.still_held || file(chunk)),
                     unreadable: here && row.unreadable,
                     kept: row.recovered || !alive.is_empty(),

@@ -6,6 +6,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 
 use super::{ChunkRows, Judge, Row, SettledState};
+use crate::compression::StoredSize;
 use crate::replicator::holding::{Item, digest_of};
 use crate::replicator::rules::{self, Reference};
 use crate::replicator::sums::{Cuts, LeafSums, SAMPLED_FILES, Sums, leaf_of};
@@ -34,7 +35,7 @@ impl ChunkRows {
                 leaves.entry(leaf_of(chunk.key())).or_default().add(
                     cuts,
                     &Item { chunk: *chunk, references },
-                    row.size,
+                    StoredSize::uncompressed(row.size),
                 );
                 counted.push(*chunk);
             }
