@@ -296,7 +296,7 @@ async fn packs_outlast_a_damaged_or_lost_database_and_a_damaged_one_is_never_del
     let mut exported = BTreeSet::new();
     let visited = Remains::open(&node.path("a")).unwrap().visit_chunk_files(|found| {
         let (id, path) = found?;
-        assert!(id.matches(&read_chunk_file(&id, path)?) && exported.insert(id));
+        assert!(id.matches(&read_chunk_file(&id, path).unwrap()) && exported.insert(id));
         Ok::<_, DiskError>(())
     });
     assert!(visited.is_ok() && exported.len() == 20);
