@@ -172,7 +172,6 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         true => guards::check_deletions(&trees, output, &sync, &mut options).await?,
         false => Clearance::default(),
     };
-    let deletes = options.delete;
     let actions = match plan {
         Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),
         None => trees.actions(options).boxed_local(),
@@ -189,7 +188,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
     };
     let synced = match push {
         true => send(&trees, &sync, &journal, actions, may_have_damage, &mut report).await,
-        false => fetch(&trees, &sync, &journal, actions, deletes, &mut report).await,
+        false => fetch(&trees, &sync, &journal, actions, &mut report).await,
     };
     if !sync.quiet {
         warnings.print(output)?;
@@ -263,7 +262,6 @@ async fn fetch(
     sync: &Sync,
     journal: &Journal,
     actions: impl Stream<Item = Result<Action>>,
-    deletes: bool,
     report: &mut Report<'_>,
 ) -> Result<()> {
     let local = trees.local;
@@ -274,7 +272,7 @@ async fn fetch(
     let edits = LocalEdits::new(&client, local, trees.prefix, journal, sync.force);
     let pull =
         Pull::new(&client, trees.prefix, open()?, &edits, sync.dry_run, report.bar.clone(), trees.warnings);
-    let actions = actions.and_then(|action| pull.spare_edit(action, deletes));
+    let actions = actions.and_then(|action| pull.spare_edit(action));
     let act = |action: Result<_>| {
         let begun = action.map(|action| pull.act(action));
         async { Ok(begun?.await) }

@@ -1,4 +1,4 @@
-//! Tells a local edit, which a download must not replace, from a file whose content the store has had.
+//! Tells a local edit, which a download must not replace or delete, from a file whose content the store has had.
 //!
 //! The journal is asked first, so that the answer does not depend on history.
 
@@ -24,7 +24,7 @@ const MAX_PAGES: usize = 20;
 /// The most past versions that are compared chunk by chunk, in case the store has cut them otherwise.
 const MAX_COMPARISONS: usize = 16;
 
-const REMEDY: &str = "move it away to keep it, or add --force to replace it";
+const REMEDY: &str = "move it away to keep it, or add --force to discard it";
 
 pub struct LocalEdits<'a> {
     client: &'a Client,
@@ -67,7 +67,7 @@ impl<'a> LocalEdits<'a> {
         Self { client, root, prefix, journal, force, cids: LocalCids::new(client, prefix) }
     }
 
-    /// Fails if replacing the local item at `listed`'s path would destroy an edit. Returns `None` if nothing needs protection.
+    /// Fails if replacing or deleting the local item at `listed`'s path would destroy an edit. Returns `None` if nothing needs protection.
     pub async fn check(&self, listed: &Item) -> Result<Option<ReplaceableFile>> {
         if self.force || !matches!(listed.kind, Kind::File { .. }) {
             return Ok(None);

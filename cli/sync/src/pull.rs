@@ -33,6 +33,7 @@ use kepler_transfer::download::{Options, Source};
 use kepler_transfer::stage::{Target, is_partial, stage, sweep};
 
 use super::Change;
+use super::ignore_files::is_metadata;
 use super::local_edits::LocalEdits;
 use super::merge::{Action, Reason};
 
@@ -84,18 +85,20 @@ impl<'a> Pull<'a> {
         }
     }
 
-    /// Turns an action into a failure if it would put a link or a folder in the place of a local edit. `deletes` tells whether
-    /// the sync deletes what the source lacks.
-    pub async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
+    /// Turns an action into a failure if it would delete a local edit, or put a link in its place.
+    pub async fn spare_edit(&self, action: Action) -> Result<Action> {
         let replaced = match &action {
             Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
                 over
             }
-            Action::Delete(item) if !deletes => item,
+            Action::Delete(item) if may_hold_work(item) => item,
             _ => return Ok(action),
         };
-        match self.edits.check(replaced).await {
-            Ok(_) => Ok(action),
+        // The file may be saved while the check reads it.
+        let checked = self.edits.check(replaced).await;
+        match checked.and_then(|file| file.map_or(Ok(()), |file| file.confirm())) {
+            Ok(()) => Ok(action),
+            Err(error) if kind(&error) == Some(ErrorKind::NotFound) => Ok(action),
             Err(error) if ends_all(&error) => Err(error),
             Err(error) => Ok(Action::Fail(replaced.clone(), format!("{error:#}"))),
         }
@@ -352,6 +355,11 @@ enum RemainingWork {
     Over(Option<Change>),
     /// A file, in this folder.
     File(Rc<Folder>),
+}
+
+/// Whether deleting a local item can lose work. An empty file has none, and neither has a file manager's metadata.
+fn may_hold_work(item: &Item) -> bool {
+    matches!(item.kind, Kind::File { size: 1.., .. }) && !item.text().is_ok_and(is_metadata)
 }
 
 /// The path of the folder that an item lies in, and its own name there.

@@ -126,3 +126,25 @@ is_stored anna/dump good
 true | kepler put --quiet - anna/dump --allow-empty
 is_stored anna/dump ''
 ok 'an empty pipe replaces no content'
+
+mkdir notes
+echo one | tee notes/{edited,untouched} >notes/kept
+kepler sync notes kepler:anna/notes --quiet
+kepler snapshot create anna/notes early >/dev/null
+echo later | tee notes/later >notes/later-edited
+kepler sync notes kepler:anna/notes --quiet
+kepler sync kepler:anna/notes desk --quiet
+cp -a desk no-journal
+echo mine | tee desk/{later-edited,new} >desk/.DS_Store
+refuses 'later-edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --at early
+[ "$(ls -A desk | xargs)" = 'edited kept later-edited new untouched' ]
+echo mine >desk/edited
+kepler rm anna/notes/{edited,untouched,later-edited} >/dev/null
+refuses 'edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --dry-run
+refuses 'add --force' kepler sync kepler:anna/notes desk --delete
+[ "$(ls desk | xargs)" = 'edited kept later later-edited new' ]
+kepler sync kepler:anna/notes desk --delete --force --quiet
+kepler sync kepler:anna/notes no-journal --delete --quiet
+[ "$(ls desk | xargs)" = 'kept later' ]
+agree desk no-journal
+ok 'a download deletes what the journal or history knows, and no local edit'
