@@ -2,8 +2,8 @@
 //!
 //! The journal is a set of facts, each of which stays true: a local file in some state had bytes that were stored; a
 //! local file once had this stored content, or this stored version. So no clock has to be right, and it does not matter
-//! when a sync ran, whether it was killed, or which disk was mounted. A fact that is lost only makes a sync read a file
-//! again, or refuse to replace it.
+//! when a sync ran, whether it was killed, or which disk was mounted. A fact that is lost makes a sync read a file
+//! again, refuse to replace it, or judge it by its time as a first sync does.
 //!
 //! The file is a sequence of 64-bit words. The first is the number of facts after the last pruning. Each other is the hash
 //! of a fact.
@@ -62,6 +62,12 @@ enum Fact<'a> {
     Rewound(&'a Item),
     /// A local file in this state was equal to this stored version. It is noted only for a rewound file.
     StateOfVersion(&'a Item, &'a str),
+    /// Both sides had the same file at this path.
+    Path(&'a [u8]),
+    /// An upload of a file with this size and modification time began. It is noted only for a known path.
+    Offered(&'a Item),
+    /// The outcome of such an upload became known.
+    Answered(&'a Item),
 }
 
 /// The folder of this user's journals.
@@ -156,6 +162,32 @@ impl Journal {
     /// Whether both sides have had this content at this path.
     pub fn has_content(&self, path: &[u8], cid: ChunkId) -> bool {
         self.has(Fact::Content(path, cid))
+    }
+
+    /// Whether a sync has sent, fetched or compared a file at this path.
+    pub fn has_path(&self, path: &[u8]) -> bool {
+        self.has(Fact::Path(path))
+    }
+
+    /// Whether the local file at this path has been equal to this stored version.
+    pub fn has_version(&self, path: &[u8], version: &str) -> bool {
+        self.has(Fact::Version(path, version))
+    }
+
+    /// Whether a sync began to upload a file with this size and modification time, and never learned the outcome.
+    pub fn is_unanswered(&self, file: &Item) -> bool {
+        self.has(Fact::Offered(file)) && !self.has(Fact::Answered(file))
+    }
+
+    /// Notes that an upload begins, so that the next sync recognizes the stored file even if this one is killed.
+    pub fn note_offer(&self, local: &Item) {
+        self.add([Fact::Offered(local)]);
+        self.flush();
+    }
+
+    /// Notes that the upload was stored or refused.
+    pub fn note_answer(&self, local: &Item) {
+        self.add([Fact::Answered(local)]);
     }
 
     /// Notes that a local file had the bytes of a stored one, when it was read from the time `read_at` on.
@@ -275,6 +307,15 @@ impl Fact<'_> {
                 bytes.extend(version.as_bytes());
                 (b'e', &local.path[..])
             }
+            Self::Path(path) => (b'p', path),
+            Self::Offered(file) => {
+                push_size_and_mtime(&mut bytes, file);
+                (b'o', &file.path[..])
+            }
+            Self::Answered(file) => {
+                push_size_and_mtime(&mut bytes, file);
+                (b'a', &file.path[..])
+            }
         };
         bytes.extend([0, tag]);
         bytes.extend(path);
@@ -284,10 +325,19 @@ impl Fact<'_> {
 
 /// The inode is left out, since some disks make it up at each mount.
 fn push_state(bytes: &mut Vec<u8>, local: &Item) {
-    if let Kind::File { size, .. } = local.kind {
+    push_size_and_mtime(bytes, local);
+    push_time(bytes, local.changed);
+}
+
+fn push_size_and_mtime(bytes: &mut Vec<u8>, file: &Item) {
+    if let Kind::File { size, .. } = file.kind {
         bytes.extend(size.to_le_bytes());
     }
-    for time in local.mtime.into_iter().chain(local.changed) {
+    push_time(bytes, file.mtime);
+}
+
+fn push_time(bytes: &mut Vec<u8>, time: Option<Time>) {
+    if let Some(time) = time {
         bytes.extend(time.seconds().to_le_bytes());
         bytes.extend(time.nanos().to_le_bytes());
     }
@@ -302,7 +352,8 @@ fn stored_facts(stored: &Item) -> impl Iterator<Item = Fact<'_>> {
         Kind::File { cid: Some(cid), .. } => Some(Fact::Content(&stored.path, cid)),
         _ => None,
     };
-    content.into_iter().chain(stored.version.as_deref().map(|version| Fact::Version(&stored.path, version)))
+    let version = stored.version.as_deref().map(|version| Fact::Version(&stored.path, version));
+    content.into_iter().chain(version).chain([Fact::Path(&stored.path)])
 }
 
 /// Whether an edit of a local file can leave its size and all its times as they are.

@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
-use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile};
+use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile, ListVersions};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest, Receipt};
 use kepler_protocol::attributes::Attributes;
+use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_requests::step::FileStep;
-use kepler_requests::{Cause, Client, ErrorExt as _};
+use kepler_requests::{Cause, Client, Effect, ErrorExt as _};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::compare::is_same;
 use kepler_transfer::upload::snapshot::Snapshot;
@@ -22,11 +23,14 @@ use kepler_transfer::upload::{Condition, Reuse, Source, Turn, Upload, content_ty
 use kepler_transfer::{REUSED_ABOVE, Remote};
 
 use super::Change;
+use super::cids::is_refusal;
 use super::damage::is_damaged;
 use super::held_deletes::HeldDeletes;
 use super::journal::Journal;
 use super::known_content::KnownContent;
 use super::merge::Action;
+
+const CONFLICT: &str = "the stored file was changed since the last sync of this folder";
 
 /// Updates a folder of the store from a local one.
 pub struct Push<'a> {
@@ -42,7 +46,7 @@ pub struct Push<'a> {
     pub known: KnownContent<'a>,
     pub held: HeldDeletes,
     pub dry_run: bool,
-    /// Whether an older file replaces a newer one that this folder has never had.
+    /// Whether stored files that came from elsewhere are replaced too.
     pub force: bool,
     /// Whether contents are compared even if size and time are equal.
     pub checksum: bool,
@@ -146,14 +150,17 @@ impl Push<'_> {
             && let stored = Remote::new(name.clone(), over.version.clone(), root, size)
             && is_same(self.client, &stored, size, open(&place)?).await?
         {
+            if self.journal.is_unanswered(over) {
+                self.journal.note_answer(over);
+            }
             self.journal.note_read(item, over, read_at);
             return self.update_time_and_mode(item, over, name).await;
         }
-        ensure!(
-            self.force || is_damaged || !over.is_some_and(|over| self.is_newer_work(over, item)),
-            "{name}: the store has a newer file, which no sync of this folder has sent or fetched: add --update to keep \
-             it, or --force to replace it"
-        );
+        let is_known = self.journal.has_path(&item.path);
+        let condition = match over {
+            Some(over) if !self.force => self.check_replaceable(over, item, &name, is_damaged).await?,
+            _ => Condition::None,
+        };
         let size = if self.dry_run {
             size
         } else {
@@ -164,6 +171,7 @@ impl Push<'_> {
                 durability: self.durability,
                 attributes: item.attributes()?,
                 reuse,
+                condition,
                 turn: Some(Arc::clone(turn)),
                 ..Upload::new(source, name)
             };
@@ -179,7 +187,23 @@ impl Push<'_> {
             }
             let receipt = match copied {
                 Some(receipt) => receipt,
-                None => store_described(self.client, &upload, attributes, &self.bar).await?,
+                None => {
+                    if is_known {
+                        self.journal.note_offer(item);
+                    }
+                    let stored = store_described(self.client, &upload, attributes, &self.bar).await;
+                    let is_answered =
+                        stored.as_ref().err().is_none_or(|error| error.effect() == Effect::NotApplied);
+                    if is_known && is_answered {
+                        self.journal.note_answer(item);
+                    }
+                    match stored {
+                        Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
+                            bail!("{}: {CONFLICT}: add --force to replace it", upload.name)
+                        }
+                        stored => stored?,
+                    }
+                }
             };
             if is_file {
                 let kind = Kind::File { size: receipt.size, cid: Some(receipt.cid) };
@@ -237,6 +261,54 @@ impl Push<'_> {
         call.send().await.with_context(|| FileStep::new("put", to))
     }
 
+    /// Fails if replacing `stored` would destroy a save from elsewhere. Returns the condition that also protects a save made
+    /// since the listing.
+    async fn check_replaceable(
+        &self,
+        stored: &Item,
+        local: &Item,
+        name: &Name,
+        is_damaged: bool,
+    ) -> Result<Condition> {
+        const NEWER: &str = "the store has a newer file, which no sync of this folder has sent or fetched: add --update to keep \
+                             it, or --force to replace it";
+        let (Kind::File { cid: Some(cid), .. }, Some(version)) = (&stored.kind, &stored.version) else {
+            return Ok(Condition::None);
+        };
+        if !self.journal.has_path(&stored.path) {
+            ensure!(is_damaged || !self.is_newer_work(stored, local), "{name}: {NEWER}");
+            return Ok(Condition::None);
+        }
+        let is_own = self.journal.has_version(&stored.path, version)
+            || self.journal.is_unanswered(stored)
+            || self.is_last_synced(&stored.path, *cid, name).await?;
+        if !is_own {
+            ensure!(!local.is_older_file_than(stored), "{name}: {NEWER}");
+            bail!("{name}: {CONFLICT}: add --force to replace it");
+        }
+        // A condition needs a majority, and a fast write has to work without one.
+        Ok(if self.durability == api::Durability::Fast {
+            Condition::None
+        } else {
+            Condition::Is(version.clone())
+        })
+    }
+
+    /// Whether `cid` is the content that was last synchronized at `path`. The journal has no order, so only history tells a
+    /// change of time or mode from the restore of an earlier version. Without history, any content that was synchronized counts.
+    async fn is_last_synced(&self, path: &[u8], cid: ChunkId, name: &Name) -> Result<bool> {
+        if !self.journal.has_content(path, cid) {
+            return Ok(false);
+        }
+        let request = ListVersions { name: name.clone(), after: None, limit: None, follow: false };
+        let newest_first = match self.client.call(request).send().await {
+            Err(error) if is_refusal(&error) => return Ok(true),
+            page => page?.versions,
+        };
+        let last_synced = newest_first.iter().find(|past| self.journal.has_version(path, &past.version));
+        Ok(last_synced.is_none_or(|past| past.cid == cid))
+    }
+
     /// Whether a stored file is newer than the local one, and came from elsewhere. Going back to an older file of one's own
     /// is no accident.
     fn is_newer_work(&self, stored: &Item, local: &Item) -> bool {
@@ -277,7 +349,7 @@ impl Push<'_> {
         let name = self.name(item)?;
         // The store can hold a file and a folder of one name, and a mount then shows only the folder.
         if self.is_mounted && item.kind != Kind::Folder && self.place(item)?.is_dir() {
-            anyhow::bail!(
+            bail!(
                 "{name} was not deleted, because a folder of that name may hide it on the mount; `kepler rm` deletes it"
             );
         }

@@ -148,3 +148,54 @@ kepler sync kepler:anna/notes no-journal --delete --quiet
 [ "$(ls desk | xargs)" = 'kept later' ]
 agree desk no-journal
 ok 'a download deletes what the journal or history knows, and no local edit'
+
+mkdir pc
+echo one >pc/plan
+kepler sync pc kepler:anna/team --quiet
+kepler sync kepler:anna/team mac --quiet
+echo theirs >mac/plan
+kepler sync mac kepler:anna/team --quiet
+echo mine | tee pc/plan >pc/other
+touch -d tomorrow pc/plan
+for flag in --dry-run --update --quiet; do refuses 'since the last sync' kepler sync pc kepler:anna/team $flag; done
+is_stored anna/team/plan theirs
+is_stored anna/team/other mine
+kepler sync pc kepler:anna/team --force --quiet
+kepler sync kepler:anna/team mac --quiet
+chmod 600 mac/plan
+kepler sync mac kepler:anna/team --quiet
+echo again >pc/plan
+touch -d '2 days' pc/plan
+kepler sync pc kepler:anna/team --quiet
+kepler restore anna/team/plan >/dev/null
+touch -d '3 days' pc/plan
+refuses 'since the last sync' kepler sync pc kepler:anna/team
+is_stored anna/team/plan mine
+ok "a newer file replaces neither another machine's save nor a restore, and a new mode is no conflict"
+
+start_gateway
+mkdir nightly
+echo one >nightly/log
+proxied kepler sync nightly kepler:anna/nightly --quiet
+# start_held_upload TEXT: starts a sync of that text, and waits until the proxy holds its write.
+start_held_upload() {
+  rm -f held
+  echo 'hold (PUT|POST) /v1/(files|pages)' >faults
+  echo "$1" >nightly/log
+  KEPLER_URL=http://127.0.0.1:3100,http://127.0.0.1:3100 "$built/kepler" sync nightly kepler:anna/nightly >held.log 2>&1 &
+  eventually test -e held
+}
+start_held_upload killed
+kill -KILL $!
+wait $! 2>/dev/null || true
+: >faults
+eventually is_stored anna/nightly/log killed
+echo 'next night' >nightly/log
+kepler sync nightly kepler:anna/nightly --quiet
+start_held_upload slow
+echo theirs | kepler put --quiet - anna/nightly/log
+: >faults
+if wait $!; then fail 'the upload replaced a save'; fi
+grep -q 'since the last sync' held.log
+is_stored anna/nightly/log theirs
+ok "a killed sync's own write is no conflict, and a save during the upload is one"

@@ -100,7 +100,7 @@ fn pruning_keeps_the_facts_of_the_files_that_were_seen() {
     assert!(pruning.vouches_for(&stored(2), &local(2)), "a sync that saw no file has pruned");
     pruning.close().unwrap();
     let journal = syncs.next();
-    assert_eq!(journal.known.len(), NEWEST + 3);
+    assert_eq!(journal.known.len(), NEWEST + 4);
     assert!(journal.is_untouched(&local(2)) && journal.has_content(b"f", cid(2)));
 }
 
