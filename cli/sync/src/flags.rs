@@ -35,8 +35,8 @@ pub struct Sync {
     /// with 1.
     #[arg(long, value_name = "N")]
     pub max_delete: Option<u64>,
-    /// Delete even if the source is empty or most of the target would go. Replace local edits in a download, and newer
-    /// stored files in an upload.
+    /// Delete or empty files even if the safeguards object. Discard local edits in a download, and
+    /// changes from elsewhere in an upload.
     #[arg(short, long)]
     pub force: bool,
     /// Allow --delete or --two-way although this folder was last synchronized with a different cluster.

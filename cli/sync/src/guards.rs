@@ -1,4 +1,4 @@
-//! The checks that `sync --delete` makes before it changes anything.
+//! The checks that a sync makes before it deletes or empties files.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -6,6 +6,7 @@ use std::rc::Rc;
 use anyhow::{Result, anyhow, bail};
 use indicatif::ProgressBar;
 use kepler_requests::Failure;
+use kepler_sync::is_mass_deletion;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count};
 
@@ -16,16 +17,16 @@ use crate::flags::Sync;
 /// A script may delete fewer files than this without a flag, even if they are most of the target.
 const MANY_FILES: u64 = 20;
 
-/// The outcome of [`check_deletions`].
+/// The outcome of [`check_losses`].
 #[derive(Default)]
 pub struct Clearance {
     /// What the sync has to do, if the check has found that out and it still holds.
     pub plan: Option<Vec<Action>>,
-    /// Why nothing is deleted. It is reported after the rest of the sync.
+    /// Why nothing is deleted or emptied. It is reported after the rest of the sync.
     pub refusal: Option<anyhow::Error>,
 }
 
-/// What allows deletions.
+/// What allows deleting and emptying files.
 #[derive(Clone, Copy, Default)]
 struct Consent {
     force: bool,
@@ -56,18 +57,20 @@ pub fn check_folders(trees: &Trees<'_>, sync: &Sync) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the deletions are intended, and turns them off in `options` if they look like an accident.
+/// Checks that deleting and emptying files is intended, and turns it off in `options` if it looks like an accident.
 ///
 /// # Errors
 /// A side cannot be read, or the user has cancelled the sync.
-pub async fn check_deletions(
+pub async fn check_losses(
     trees: &Trees<'_>,
     output: &Output,
     sync: &Sync,
     options: &mut Options,
 ) -> Result<Clearance> {
     // With --at, the survey finds a gap in history before anything is changed.
-    if sync.force && sync.max_delete.is_none() && sync.at.is_none() {
+    let checks_deletions = sync.delete && (!sync.force || sync.max_delete.is_some() || sync.at.is_some());
+    let checks_emptying = trees.push && !sync.force;
+    if !checks_deletions && !checks_emptying {
         return Ok(Clearance::default());
     }
     let bar = if sync.quiet { ProgressBar::hidden() } else { output.counter("files compared") };
@@ -86,11 +89,19 @@ pub async fn check_deletions(
     match judge(&survey, consent, source, target) {
         Verdict::Refuse(why) => {
             options.delete = false;
-            Ok(Clearance { plan: None, refusal: Some(anyhow!("--delete was skipped: {why}")) })
+            options.skips_emptied = is_mass_emptying(&survey, consent);
+            let skipped = match (sync.delete, options.skips_emptied) {
+                (true, true) => "--delete and the emptied files were skipped",
+                (true, false) => "--delete was skipped",
+                (false, _) => "the emptied files were skipped",
+            };
+            Ok(Clearance { plan: None, refusal: Some(anyhow!("{skipped}: {why}")) })
         }
         Verdict::Ask(question) if !sync.dry_run => {
             require_yes(&question).await?;
-            options.confirmed = Some(Rc::new(survey.counted));
+            if sync.delete {
+                options.confirmed = Some(Rc::new(survey.counted));
+            }
             // The user may have mounted the disk before answering.
             Ok(Clearance::default())
         }
@@ -130,6 +141,18 @@ fn judge(survey: &Survey, consent: Consent, source: &str, target: &str) -> Verdi
     if is_source_empty {
         return Verdict::Ask(format!("{no_files}; delete {files}?"));
     }
+    if is_mass_emptying(survey, consent) {
+        let deleted = match survey.deleted_files {
+            0 => String::new(),
+            deleted => format!("delete {deleted} and "),
+        };
+        let all = count(survey.target_files, "file");
+        let loss = format!("{deleted}empty {} of {all} in {target}", survey.emptied_files);
+        return match consent.is_attended {
+            true => Verdict::Ask(format!("{loss}?")),
+            false => Verdict::Refuse(format!("it would {loss}; if that is intended, add --force")),
+        };
+    }
     if consent.force || 2 * survey.deleted_files <= survey.target_files {
         return Verdict::Delete;
     }
@@ -143,6 +166,17 @@ fn judge(survey: &Survey, consent: Consent, source: &str, target: &str) -> Verdi
         "it would delete {files}; if that is intended, add --force or --max-delete {}",
         survey.deletions
     ))
+}
+
+/// Whether the emptied files look like an accident, by the rule of two-way sync or together with the deletions.
+fn is_mass_emptying(survey: &Survey, consent: Consent) -> bool {
+    if consent.force || survey.emptied_files == 0 {
+        return false;
+    }
+    let lost_files = survey.emptied_files + survey.deleted_files;
+    let is_most_lost = lost_files >= MANY_FILES && 2 * lost_files > survey.target_files;
+    is_mass_deletion(survey.emptied_files, 0, survey.target_files)
+        || is_most_lost && consent.max_delete.is_none()
 }
 
 #[cfg(test)]
@@ -181,6 +215,29 @@ mod tests {
         assert_eq!(verdict(Consent { max_delete: Some(20), ..script }, 19, 20, 39), "Delete");
         let limited = Consent { force: true, max_delete: Some(19), ..script };
         assert!(verdict(limited, 19, 20, 39).contains("exceed --max-delete 19"));
+    }
+
+    #[test]
+    fn emptied_files_count_alone_and_with_the_deleted_ones() {
+        let verdict = |consent, emptied_files, deleted_files, target_files| {
+            let survey =
+                Survey { source_files: 1, target_files, emptied_files, deleted_files, ..Survey::default() };
+            format!("{:?}", judge(&survey, consent, "here", "there"))
+        };
+        let script = Consent::default();
+        for (emptied, deleted, all) in [(19, 0, 19), (20, 0, 41), (1_000, 0, 9_000), (1, 2_000, 9_000)] {
+            assert_eq!(verdict(script, emptied, deleted, all), "Delete");
+        }
+        for (emptied, deleted, all) in [(20, 0, 40), (1_001, 0, 9_000), (10, 11, 40)] {
+            assert!(verdict(script, emptied, deleted, all).starts_with("Refuse"));
+            assert!(
+                verdict(Consent { is_attended: true, ..script }, emptied, deleted, all).starts_with("Ask")
+            );
+            assert_eq!(verdict(Consent { force: true, ..script }, emptied, deleted, all), "Delete");
+        }
+        let limited = Consent { max_delete: Some(100), ..script };
+        assert_eq!(verdict(limited, 1, 30, 40), "Delete");
+        assert!(verdict(limited, 20, 0, 40).starts_with("Refuse"));
     }
 
     #[test]

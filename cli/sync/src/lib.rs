@@ -1,7 +1,7 @@
 //! `kepler sync`: makes one folder equal to another, like `rsync -a`.
 //!
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
-//! ([`pull`]) while the reading goes on. [`guards`] stop deletions that look like an accident. The [`journal`] shows which
+//! ([`pull`]) while the reading goes on. [`guards`] stop losses that look like an accident. The [`journal`] shows which
 //! files have changed since a sync saw them, so that [`local_edits`] are not replaced. [`two_way`] changes both sides.
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -162,16 +162,14 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         delete: sync.delete,
         max_delete: sync.max_delete,
         confirmed: None,
+        skips_emptied: false,
         // So that the merge passes on files that look unchanged too.
         checksum: sync.checksum || may_have_damage,
         journal: Some(Rc::clone(&journal)),
         update: sync.update,
         prefix: prefix.to_owned(),
     };
-    let Clearance { plan, refusal } = match sync.delete {
-        true => guards::check_deletions(&trees, output, &sync, &mut options).await?,
-        false => Clearance::default(),
-    };
+    let Clearance { plan, refusal } = guards::check_losses(&trees, output, &sync, &mut options).await?;
     let actions = match plan {
         Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),
         None => trees.actions(options).boxed_local(),

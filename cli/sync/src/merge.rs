@@ -42,6 +42,11 @@ impl Action {
     }
 }
 
+/// Whether copying `item` replaces a file that has bytes by an empty one.
+pub const fn empties(item: &Item, over: &Item) -> bool {
+    matches!((&item.kind, &over.kind), (Kind::File { size: 0, .. }, Kind::File { size: 1.., .. }))
+}
+
 /// Why an item is left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
@@ -51,6 +56,7 @@ pub enum Reason {
     Newer,
     Partial,
     Unconfirmed,
+    Emptied,
 }
 
 impl fmt::Display for Reason {
@@ -62,6 +68,7 @@ impl fmt::Display for Reason {
             Self::Newer => f.write_str("the target is newer"),
             Self::Partial => f.write_str("named like an unfinished download"),
             Self::Unconfirmed => f.write_str("not deleted, because it changed after the question"),
+            Self::Emptied => f.write_str("it is empty, and the stored file is not"),
         }
     }
 }
@@ -82,6 +89,8 @@ pub struct Options {
     pub max_delete: Option<u64>,
     /// The only items that may be deleted, after a question.
     pub confirmed: Option<Rc<CountedDeletions>>,
+    /// Leave out the files that would empty their targets.
+    pub skips_emptied: bool,
     /// Compare contents even if size and time are equal.
     pub checksum: bool,
     /// Without it, files of the same size and time are equal. With it, they are compared unless it vouches for them.
@@ -309,6 +318,9 @@ impl Merge {
             }
             _ if self.options.update && item.is_older_file_than(there) => {
                 Some(Action::LeaveOut(item.clone(), Reason::Newer))
+            }
+            _ if self.options.skips_emptied && empties(item, there) => {
+                Some(Action::LeaveOut(item.clone(), Reason::Emptied))
             }
             (Kind::File { size, .. }, Kind::File { size: there_size, .. }) if size == there_size => {
                 let is_equal = item.is_as_old_as(there)

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::pin::{Pin, pin};
+use std::task::Poll;
 
 use anyhow::{Result, ensure};
 use futures::stream::LocalBoxStream;
@@ -15,7 +16,7 @@ use kepler_requests::Client;
 use kepler_requests::given::no_such;
 use kepler_terminal::warnings::{Warning, Warnings};
 
-use super::merge::{Action, Merge, NextSide, Options};
+use super::merge::{Action, Merge, NextSide, Options, empties};
 use super::pairing::ClusterPairing;
 use super::{local, remote};
 use crate::counted_deletions::CountedDeletions;
@@ -44,7 +45,7 @@ pub struct Trees<'a> {
     pub warnings: &'a Warnings,
 }
 
-/// What `--delete` would do.
+/// What a sync would delete or empty.
 #[derive(Debug, Default)]
 pub struct Survey {
     /// Files and links in the source, without the notes that a file manager leaves even in an empty mount point.
@@ -53,6 +54,8 @@ pub struct Survey {
     pub target_files: u64,
     /// How many of those would be deleted.
     pub deleted_files: u64,
+    /// How many of them an upload would replace by empty files.
+    pub emptied_files: u64,
     /// All deletions, folders included.
     pub deletions: u64,
     /// Those items.
@@ -76,12 +79,14 @@ impl Trees<'_> {
         merge(source, target, Merge::new(options))
     }
 
-    /// Reads both sides and counts the deletions, without changing anything. `bar` counts the target's files.
+    /// Reads both sides and counts the losses, without changing anything. `bar` counts the target's files.
     pub async fn survey(&self, options: Options, bar: &ProgressBar) -> Result<Survey> {
         let is_file = |item: &Item| matches!(item.kind, Kind::File { .. } | Kind::Link(_));
         let source_files = Cell::new(0);
         let target_files = Cell::new(0);
-        let (source, target) = self.read(true);
+        let has_target_ended = Cell::new(false);
+        let deletes = options.delete;
+        let (source, target) = self.read(deletes);
         let source = source.inspect_ok(|item| {
             let is_note = item.text().is_ok_and(|path| is_metadata(path) || is_ignore_file(path));
             source_files.set(source_files.get() + u64::from(is_file(item) && !is_note));
@@ -93,17 +98,28 @@ impl Trees<'_> {
                 bar.set_position(target_files.get());
             }
         });
+        let target = target.chain(futures::stream::poll_fn(|_| {
+            has_target_ended.set(true);
+            Poll::Ready(None)
+        }));
         let mut actions = pin!(merge(source, target, Merge::new(Options { max_delete: None, ..options })));
         let mut deleted_files = 0;
+        let mut emptied_files = 0;
         let mut deletions = 0;
         let mut counted = CountedDeletions::default();
         let mut writes = 0;
         let mut plan = Some(Vec::new());
         while let Some(action) = actions.try_next().await? {
-            if let Action::Delete(item) = &action {
-                deleted_files += u64::from(is_file(item));
-                deletions += 1;
-                counted.insert(item);
+            match &action {
+                Action::Delete(item) if deletes => {
+                    deleted_files += u64::from(is_file(item));
+                    deletions += 1;
+                    counted.insert(item);
+                }
+                Action::Write { item, over: Some(over), .. } if self.push && empties(item, over) => {
+                    emptied_files += 1
+                }
+                _ => {}
             }
             writes += usize::from(matches!(action, Action::Write { .. }));
             match &mut plan {
@@ -112,11 +128,16 @@ impl Trees<'_> {
                 }
                 _ => plan = None,
             }
+            // The rest of the source is new, so a first upload need not read its folder twice.
+            if !deletes && plan.is_none() && has_target_ended.get() {
+                break;
+            }
         }
         Ok(Survey {
             source_files: source_files.get(),
             target_files: target_files.get(),
             deleted_files,
+            emptied_files,
             deletions,
             counted,
             plan,

@@ -60,7 +60,7 @@ pub use self::folders::lineage;
 pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
-pub use self::plan::{DELETION_WINDOW, Plan, is_git_object, plan, vanished};
+pub use self::plan::{DELETION_WINDOW, Plan, is_git_object, is_mass_deletion, plan, vanished};
 pub use self::quotas::{FullQuotas, QuotaRoom, growth};
 pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
 pub use self::save::Save;

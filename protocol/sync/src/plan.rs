@@ -461,7 +461,8 @@ impl NeededNames {
     }
 }
 
-const fn is_mass_deletion(planned: u64, recent: u64, files: u64) -> bool {
+/// Whether deleting or emptying `planned` of a folder's `files`, after `recent` others, looks like an accident.
+pub const fn is_mass_deletion(planned: u64, recent: u64, files: u64) -> bool {
     let deleted = planned + recent;
     let before = files + recent;
     planned > 0 && (deleted > MANY || deleted >= SEVERAL && 2 * deleted >= before)

@@ -199,3 +199,23 @@ if wait $!; then fail 'the upload replaced a save'; fi
 grep -q 'since the last sync' held.log
 is_stored anna/nightly/log theirs
 ok "a killed sync's own write is no conflict, and a save during the upload is one"
+
+mkdir papers
+seq 40 | split --lines 1 --numeric-suffixes - papers/
+kepler sync papers kepler:anna/papers --quiet
+truncate --size 0 papers/[012]?
+echo edited >papers/39
+for flag in --dry-run --delete --quiet; do refuses 'empty 30 of 40 files' kepler sync papers kepler:anna/papers $flag; done
+is_stored anna/papers/00 1
+is_stored anna/papers/39 edited
+kepler sync kepler:anna/papers papers --force --quiet
+truncate --size 0 papers/0?
+rm papers/1? papers/20
+refuses 'delete 11 and empty 10 of 40 files' kepler sync papers kepler:anna/papers --delete
+[ "$(files anna/papers)" = 40 ]
+kepler sync papers kepler:anna/papers --quiet
+is_stored anna/papers/00 ''
+truncate --size 0 papers/{1,2,3}{0..9}
+kepler sync papers kepler:anna/papers --force --quiet
+is_stored anna/papers/39 ''
+ok 'emptying many files needs --force, and the rest is copied'
