@@ -43,6 +43,11 @@ impl<'a> KnownContent<'a> {
         Ok(self.by_size.get_or_try_init(|| self.list()).await?.get(&size).map_or(&[][..], Vec::as_slice))
     }
 
+    /// Makes the next search list the folder again.
+    pub fn forget(&mut self) {
+        self.by_size.take();
+    }
+
     /// The one of the `candidates` that has the bytes of the local file.
     pub async fn confirm<'c>(&self, candidates: &'c [Remote], place: &Path) -> Result<Option<&'c Remote>> {
         if candidates.len() > MAX_COMPARISONS {

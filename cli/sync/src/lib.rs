@@ -64,7 +64,7 @@ use self::local_edits::LocalEdits;
 use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;
-use self::push::Push;
+use self::push::{Pass, Push};
 use self::trees::Trees;
 pub use self::two_way::control;
 use self::unsent_files::UnsentFiles;
@@ -185,7 +185,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         false => Report::new(output, verb, sync.quiet, false).with_total(),
     };
     let synced = match push {
-        true => send(&trees, &sync, &journal, actions, may_have_damage, &mut report).await,
+        true => send(&trees, output, &sync, &journal, actions, may_have_damage, &mut report).await,
         false => fetch(&trees, &sync, &journal, actions, &mut report).await,
     };
     if !sync.quiet {
@@ -210,6 +210,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
 
 async fn send(
     trees: &Trees<'_>,
+    output: &Output,
     sync: &Sync,
     journal: &Journal,
     actions: impl Stream<Item = Result<Action>>,
@@ -217,7 +218,7 @@ async fn send(
     report: &mut Report<'_>,
 ) -> Result<()> {
     let client = &trees.client.limited(sync.transfer.bwlimit);
-    let push = Push {
+    let mut push = Push {
         journal,
         known: KnownContent::new(client, trees.prefix),
         held: HeldDeletes::default(),
@@ -232,17 +233,18 @@ async fn send(
         dry_run: sync.dry_run,
         bar: report.bar.clone(),
         warnings: trees.warnings,
+        output: (!sync.quiet).then_some(output),
     };
-    let pages = Pages::start(push.client, push.durability, SMALL_TRANSFERS);
-    let large_files = Semaphore::new(TRANSFERS);
-    let changes = actions.map(|action| async {
-        let action = action?;
-        let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
-        let _large_file = if is_large { Some(large_files.acquire().await?) } else { None };
-        let turn = pages.turn().await;
-        Ok(Box::pin(push.act(action, &turn)).await)
-    });
-    let sent = record(report, changes.buffer_unordered(PAGED_UPLOADS)).await;
+    let first_pass = if sync.delete && !sync.dry_run { Pass::Listing } else { Pass::Writes };
+    let mut sent = send_pass(&push, first_pass, actions, report).await;
+    for pass in [Pass::Moves, Pass::Writes] {
+        let postponed = push.held.take_postponed();
+        if sent.is_ok() && !postponed.is_empty() {
+            // The pass before may have moved the files that a copy would read.
+            push.known.forget();
+            sent = send_pass(&push, pass, futures::stream::iter(postponed).map(Ok), report).await;
+        }
+    }
     if sent.is_ok() {
         push.release_deletes().await;
     }
@@ -253,6 +255,24 @@ async fn send(
         trees.find_conflicts().await.context("check for conflicts")?;
     }
     Ok(())
+}
+
+async fn send_pass(
+    push: &Push<'_>,
+    pass: Pass,
+    actions: impl Stream<Item = Result<Action>>,
+    report: &mut Report<'_>,
+) -> Result<()> {
+    let pages = Pages::start(push.client, push.durability, SMALL_TRANSFERS);
+    let large_files = Semaphore::new(TRANSFERS);
+    let changes = actions.map(|action| async {
+        let action = action?;
+        let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
+        let _large_file = if is_large { Some(large_files.acquire().await?) } else { None };
+        let turn = pages.turn().await;
+        Ok(Box::pin(push.act(action, pass, &turn)).await)
+    });
+    record(report, changes.buffer_unordered(PAGED_UPLOADS)).await
 }
 
 async fn fetch(

@@ -9,13 +9,15 @@ use anyhow::{Context as _, Result, bail, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::{HAS_LINKS, files, flush, names};
-use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile, ListVersions};
-use kepler_protocol::api::{self, ComposePiece, ComposeRequest, Receipt};
+use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile, ListVersions, MoveFile};
+use kepler_protocol::api::{self, ComposePiece, ComposeRequest, CopyRequest, Receipt};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_requests::step::FileStep;
 use kepler_requests::{Cause, Client, Effect, ErrorExt as _};
+use kepler_terminal::output::Output;
+use kepler_terminal::report::ends_all;
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::compare::is_same;
 use kepler_transfer::upload::snapshot::Snapshot;
@@ -31,6 +33,24 @@ use super::known_content::KnownContent;
 use super::merge::Action;
 
 const CONFLICT: &str = "the stored file was changed since the last sync of this folder";
+
+/// The passes of an upload over its actions. Only one that deletes has the first two.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pass {
+    /// Not all deletes are known yet. New large files are postponed, and so are the writes that lack room.
+    Listing,
+    /// The postponed files that were renamed are moved.
+    Moves,
+    /// No held file is needed any more, so a write that lacks room releases the deletes.
+    Writes,
+}
+
+/// A stored file that was going to be deleted, and has the bytes of a new local one.
+struct RenamedFile {
+    old: Item,
+    /// The local file before it was compared.
+    snapshot: Snapshot,
+}
 
 /// Updates a folder of the store from a local one.
 pub struct Push<'a> {
@@ -54,16 +74,37 @@ pub struct Push<'a> {
     pub may_have_damage: bool,
     pub bar: ProgressBar,
     pub warnings: &'a Warnings,
+    /// `None` with `--quiet`.
+    pub output: Option<&'a Output>,
 }
 
 impl Push<'_> {
     /// Does what the merge says; nothing, where it turns out to be done.
-    pub async fn act(&self, action: Action, turn: &Arc<Turn>) -> Result<Option<Change>> {
-        match action {
+    pub async fn act(&self, action: Action, pass: Pass, turn: &Arc<Turn>) -> Result<Option<Change>> {
+        match &action {
             Action::Write { item, over, differs } => {
-                let may_gain_room = !self.held.is_released();
-                let write = || Box::pin(self.write(&item, over.as_ref(), differs, turn));
+                let may_be_renamed =
+                    over.is_none() && matches!(item.kind, Kind::File { size, .. } if size > REUSED_ABOVE);
+                if pass == Pass::Moves
+                    && may_be_renamed
+                    && let Some(change) = Box::pin(self.rename(item, turn)).await?
+                {
+                    return Ok(Some(change));
+                }
+                let waits = pass == Pass::Moves || pass == Pass::Listing && may_be_renamed;
+                if waits && self.held.postpone(&action) {
+                    return Ok(None);
+                }
+                let may_gain_room = pass == Pass::Writes && !self.held.is_released();
+                let write = || Box::pin(self.write(item, over.as_ref(), *differs, turn));
                 match write().await {
+                    Err(error)
+                        if error.is_lack_of_room()
+                            && pass == Pass::Listing
+                            && self.held.postpone(&action) =>
+                    {
+                        Ok(None)
+                    }
                     Err(error)
                         if error.is_lack_of_room() && may_gain_room && self.release_deletes().await =>
                     {
@@ -72,13 +113,13 @@ impl Push<'_> {
                     written => written,
                 }
             }
-            Action::Delete(item) if !self.dry_run && self.held.hold(&item) => Ok(None),
-            Action::Delete(item) => self.delete(&item).await,
+            Action::Delete(item) if !self.dry_run && self.held.hold(item) => Ok(None),
+            Action::Delete(item) => self.delete(item).await,
             Action::Keep(_) => Ok(None),
             Action::LeaveOut(item, why) => {
                 Ok(Some(Change::LeftOut { name: item.name(), reason: why.to_string() }))
             }
-            Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(&item)?.display())),
+            Action::Fail(item, why) => Err(anyhow::anyhow!("{}: {why}", self.place(item)?.display())),
         }
     }
 
@@ -132,18 +173,7 @@ impl Push<'_> {
         {
             return Ok(None);
         }
-        if !matches!(item.kind, Kind::Link(_))
-            && item.mtime.is_some()
-            && let Ok(file) = open(&place)
-        {
-            self.warnings.add_unstored_metadata(&file, &item.name());
-        }
-        if !self.dry_run && !self.is_mounted {
-            // Otherwise a power cut could empty the file here, and the next sync would replace the stored one with that.
-            let path = place.clone();
-            let flushed = tokio::task::spawn_blocking(move || flush::path(&path)).await?;
-            flushed.with_context(|| format!("flush {}", place.display()))?;
-        }
+        self.prepare(item, &place).await?;
         let read_at = SystemTime::now();
         if let Some(over) = over.filter(|_| !differs)
             && let Kind::File { size, cid: Some(root) } = over.kind
@@ -182,7 +212,14 @@ impl Push<'_> {
                 copied = match Box::pin(self.copy_known(&place, size, &upload.name, attributes)).await {
                     Err(error) if error.is_lack_of_room() => return Err(error),
                     // The upload needs nothing of the store, and reports a failure that remains.
-                    copied => copied.unwrap_or(None),
+                    Err(error) => {
+                        self.warn(
+                            item,
+                            &format!("cannot copy it within the store, so it is uploaded: {error:#}"),
+                        );
+                        None
+                    }
+                    Ok(copied) => copied,
                 };
             }
             let receipt = match copied {
@@ -206,9 +243,7 @@ impl Push<'_> {
                 }
             };
             if is_file {
-                let kind = Kind::File { size: receipt.size, cid: Some(receipt.cid) };
-                let stored = Item { kind, version: Some(receipt.version), ..item.clone() };
-                self.journal.note_read(item, &stored, read_at);
+                self.note_stored(item, &receipt, read_at);
             }
             receipt.size
         };
@@ -217,6 +252,120 @@ impl Push<'_> {
         }
         // The top folder is not counted as a change.
         Ok((!is_top).then(|| Change::Written { name: item.name(), size }))
+    }
+
+    /// Warns of the metadata that the store does not keep, and flushes the item at `place`.
+    async fn prepare(&self, item: &Item, place: &Path) -> Result<()> {
+        if !matches!(item.kind, Kind::Link(_))
+            && item.mtime.is_some()
+            && let Ok(file) = open(place)
+        {
+            self.warnings.add_unstored_metadata(&file, &item.name());
+        }
+        if !self.dry_run && !self.is_mounted {
+            // Otherwise a power cut could empty the file here, and the next sync would replace the stored one with that.
+            let path = place.to_owned();
+            let flushed = tokio::task::spawn_blocking(move || flush::path(&path)).await?;
+            flushed.with_context(|| format!("flush {}", place.display()))?;
+        }
+        Ok(())
+    }
+
+    fn note_stored(&self, item: &Item, receipt: &Receipt, read_at: SystemTime) {
+        let kind = Kind::File { size: receipt.size, cid: Some(receipt.cid) };
+        let stored = Item { kind, version: Some(receipt.version.clone()), ..item.clone() };
+        self.journal.note_read(item, &stored, read_at);
+    }
+
+    fn warn(&self, item: &Item, text: &str) {
+        if let Some(output) = self.output {
+            self.bar.suspend(|| output.note(&format!("warning: {}: {text}", item.name())));
+        }
+    }
+
+    /// Stores the new file `item` by moving a file whose delete is held, which needs no room. Returns `None` if no such file has
+    /// its bytes. If `item` cannot be stored, the old name stays.
+    async fn rename(&self, item: &Item, turn: &Arc<Turn>) -> Result<Option<Change>> {
+        let name = self.name(item)?;
+        let place = self.place(item)?;
+        let read_at = SystemTime::now();
+        let renamed = match self.take_renamed(item, &place).await {
+            Ok(Some(renamed)) => renamed,
+            Err(error) if ends_all(&error) => return Err(error),
+            // The write reports a failure that remains.
+            Ok(None) | Err(_) => return Ok(None),
+        };
+        let RenamedFile { old, snapshot } = renamed;
+        let from = self.name(&old)?;
+        let attributes = Item::local(Vec::new(), &snapshot.metadata, None).attributes()?;
+        let request = CopyRequest {
+            from: Some(from.clone()),
+            version: old.version.clone(),
+            attributes: attributes.clone(),
+            durability: self.durability,
+            ..CopyRequest::new(name.clone())
+        };
+        let call = self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent);
+        let mut receipt = match call.send().await {
+            Ok(receipt) => receipt,
+            Err(error) if ends_all(&error) => return Err(error),
+            Err(error) => {
+                self.warn(item, &format!("cannot move {from} there: {error:#}"));
+                let written = Box::pin(self.write(item, None, true, turn)).await?;
+                self.held.hold(&old);
+                return Ok(written);
+            }
+        };
+        self.held.add_outcome(Change::Deleted { name: old.name() });
+        self.bar.inc(receipt.size);
+        // A move keeps the media type of the old name.
+        if content_type(&from) != content_type(&name) {
+            let condition = Condition::Is(receipt.version.clone());
+            match self.compose(&name, None, &name, attributes, &condition).await {
+                Ok(retyped) => receipt = retyped,
+                Err(error) => self.warn(item, &format!("it keeps the media type of {from}: {error:#}")),
+            }
+        }
+        self.prepare(item, &place).await?;
+        self.note_stored(item, &receipt, read_at);
+        Ok(Some(Change::Written { name: item.name(), size: receipt.size }))
+    }
+
+    /// Finds a held file with the bytes of the local `item`, and withdraws its delete.
+    async fn take_renamed(&self, item: &Item, place: &Path) -> Result<Option<RenamedFile>> {
+        let Kind::File { size, .. } = item.kind else { return Ok(None) };
+        loop {
+            let candidates: Vec<Remote> =
+                self.held.of_size(size).iter().filter_map(|old| self.movable(old)).collect();
+            if candidates.is_empty() {
+                return Ok(None);
+            }
+            let Some(snapshot) = Snapshot::take(place).await? else { return Ok(None) };
+            let Some(stored) = self.known.confirm(&candidates, place).await? else { return Ok(None) };
+            snapshot.verify().await?;
+            // Only an upload replaces the chunks that the cluster has lost.
+            if self.is_damaged(item, &stored.name).await {
+                return Ok(None);
+            }
+            // Another new file with the same bytes may have taken it meanwhile.
+            if let Some(old) = self.held.take(&stored.name.as_str().as_bytes()[self.prefix.len()..]) {
+                return Ok(Some(RenamedFile { old, snapshot }));
+            }
+        }
+    }
+
+    /// The stored file of a held delete, unless [`Self::delete`] would spare it.
+    fn movable(&self, old: &Item) -> Option<Remote> {
+        let Kind::File { size, cid: Some(cid) } = old.kind else { return None };
+        if self.may_be_hidden(old) {
+            return None;
+        }
+        Some(Remote::new(self.name(old).ok()?, old.version.clone(), cid, size))
+    }
+
+    /// The store can hold a file and a folder of one name, and a mount then shows only the folder.
+    fn may_be_hidden(&self, stored: &Item) -> bool {
+        self.is_mounted && stored.kind != Kind::Folder && self.place(stored).is_ok_and(|place| place.is_dir())
     }
 
     /// Creates `name` from a stored file that has the `size` bytes at `place`, if there is one.
@@ -347,8 +496,7 @@ impl Push<'_> {
             return Ok(None);
         }
         let name = self.name(item)?;
-        // The store can hold a file and a folder of one name, and a mount then shows only the folder.
-        if self.is_mounted && item.kind != Kind::Folder && self.place(item)?.is_dir() {
+        if self.may_be_hidden(item) {
             bail!(
                 "{name} was not deleted, because a folder of that name may hide it on the mount; `kepler rm` deletes it"
             );

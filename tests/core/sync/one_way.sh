@@ -219,3 +219,41 @@ truncate --size 0 papers/{1,2,3}{0..9}
 kepler sync papers kepler:anna/papers --force --quiet
 is_stored anna/papers/39 ''
 ok 'emptying many files needs --force, and the rest is copied'
+
+mkdir films
+head -c 9M /dev/urandom >films/m
+admin kepler quota anna/films 12MiB >/dev/null
+kepler sync films kepler:anna/films --quiet
+old=m
+# The new name is listed after the old one, or before it.
+for new in z a y.mp4; do
+  mv films/$old films/$new
+  transfers_under 1000000 kepler sync films kepler:anna/films --delete --quiet
+  [ "$(kepler ls anna/films)" = anna/films/$new ]
+  old=$new
+done
+kepler cat anna/films/y.mp4 | cmp - films/y.mp4
+kepler log anna/films/y.mp4 | grep -q films/m
+api /v1/files/anna/films/y.mp4 --head | grep -qi 'content-type: video/mp4'
+mv films/y.mp4 films/x
+refuses 'exceed --max-delete 0' kepler sync films kepler:anna/films --delete --max-delete 0
+echo '403 POST /v1/move' >faults
+proxied refuses 'x: cannot move anna/films/y.mp4' kepler sync films kepler:anna/films --delete
+[ "$(kepler ls anna/films)" = anna/films/y.mp4 ]
+head -c 4M /dev/urandom >films/extra
+refuses quota kepler sync films kepler:anna/films --delete
+[ "$(kepler ls anna/films)" = anna/films/x ]
+ok 'a renamed large file is moved in a full quota, and keeps its old name if that fails'
+
+mkdir clips
+head -c 9M /dev/urandom >clips/one
+kepler sync clips kepler:anna/clips --quiet
+cp clips/one clips/two
+mv clips/one clips/three
+transfers_under 1000000 kepler sync clips kepler:anna/clips --delete --quiet
+[ "$(files anna/clips)" = 2 ]
+cp clips/two clips/four
+echo '403 POST /v1/compose' >faults
+proxied kepler sync clips kepler:anna/clips 2>&1 | grep 'four: cannot copy' >/dev/null
+kepler cat anna/clips/four | cmp - clips/four
+ok 'a second new name is copied, and a copy that fails is reported and uploaded'
