@@ -170,6 +170,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         prefix: prefix.to_owned(),
     };
     let Clearance { plan, refusal } = guards::check_losses(&trees, output, &sync, &mut options).await?;
+    let deletes = options.delete;
     let actions = match plan {
         Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),
         None => trees.actions(options).boxed_local(),
@@ -186,7 +187,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
     };
     let synced = match push {
         true => send(&trees, output, &sync, &journal, actions, may_have_damage, &mut report).await,
-        false => fetch(&trees, &sync, &journal, actions, &mut report).await,
+        false => fetch(&trees, &sync, &journal, actions, deletes, &mut report).await,
     };
     if !sync.quiet {
         warnings.print(output)?;
@@ -280,6 +281,7 @@ async fn fetch(
     sync: &Sync,
     journal: &Journal,
     actions: impl Stream<Item = Result<Action>>,
+    deletes: bool,
     report: &mut Report<'_>,
 ) -> Result<()> {
     let local = trees.local;
@@ -290,7 +292,7 @@ async fn fetch(
     let edits = LocalEdits::new(&client, local, trees.prefix, journal, sync.force);
     let pull =
         Pull::new(&client, trees.prefix, open()?, &edits, sync.dry_run, report.bar.clone(), trees.warnings);
-    let actions = actions.and_then(|action| pull.spare_edit(action));
+    let actions = actions.and_then(|action| pull.spare_edit(action, deletes));
     let act = |action: Result<_>| {
         let begun = action.map(|action| pull.act(action));
         async { Ok(begun?.await) }

@@ -33,7 +33,6 @@ use kepler_transfer::download::{Options, Source};
 use kepler_transfer::stage::{Target, is_partial, stage, sweep};
 
 use super::Change;
-use super::ignore_files::is_metadata;
 use super::local_edits::LocalEdits;
 use super::merge::{Action, Reason};
 
@@ -85,13 +84,14 @@ impl<'a> Pull<'a> {
         }
     }
 
-    /// Turns an action into a failure if it would delete a local edit, or put a link in its place.
-    pub async fn spare_edit(&self, action: Action) -> Result<Action> {
+    /// Turns an action into a failure if it would delete a local edit, or put a link or a folder in its place. With `deletes`,
+    /// a file that was never synchronized is no edit: it is what `--delete` asks to remove.
+    pub async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
         let replaced = match &action {
             Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
                 over
             }
-            Action::Delete(item) if may_hold_work(item) => item,
+            Action::Delete(item) if !deletes || self.edits.journal.has_path(&item.path) => item,
             _ => return Ok(action),
         };
         // The file may be saved while the check reads it.
@@ -355,11 +355,6 @@ enum RemainingWork {
     Over(Option<Change>),
     /// A file, in this folder.
     File(Rc<Folder>),
-}
-
-/// Whether deleting a local item can lose work. An empty file has none, and neither has a file manager's metadata.
-fn may_hold_work(item: &Item) -> bool {
-    matches!(item.kind, Kind::File { size: 1.., .. }) && !item.text().is_ok_and(is_metadata)
 }
 
 /// The path of the folder that an item lies in, and its own name there.

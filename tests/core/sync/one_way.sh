@@ -137,17 +137,17 @@ kepler sync kepler:anna/notes desk --quiet
 cp -a desk no-journal
 echo mine | tee desk/{later-edited,new} >desk/.DS_Store
 refuses 'later-edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --at early
-[ "$(ls -A desk | xargs)" = 'edited kept later-edited new untouched' ]
+[ "$(ls -A desk | xargs)" = 'edited kept later-edited untouched' ]
 echo mine >desk/edited
 kepler rm anna/notes/{edited,untouched,later-edited} >/dev/null
 refuses 'edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --dry-run
 refuses 'add --force' kepler sync kepler:anna/notes desk --delete
-[ "$(ls desk | xargs)" = 'edited kept later later-edited new' ]
+[ "$(ls desk | xargs)" = 'edited kept later later-edited' ]
 kepler sync kepler:anna/notes desk --delete --force --quiet
 kepler sync kepler:anna/notes no-journal --delete --quiet
 [ "$(ls desk | xargs)" = 'kept later' ]
 agree desk no-journal
-ok 'a download deletes what the journal or history knows, and no local edit'
+ok 'a download deletes extra files, but no edit of a file that it has fetched'
 
 mkdir pc
 echo one >pc/plan

@@ -315,7 +315,12 @@ fn the_room_does_not_grow_when_machines_go_off() {
             let disk = random.bool().then_some(1);
             loads.insert(
                 *node,
-                Load { used: random.u64(..1 << 28), room: Some(random.u64(..1 << 30)), disk, ..Load::default() },
+                Load {
+                    used: random.u64(..1 << 28),
+                    room: Some(random.u64(..1 << 30)),
+                    disk,
+                    ..Load::default()
+                },
             );
         }
         let ring = roster.ring();
