@@ -82,6 +82,11 @@ fn open(dir: &Path) -> (Store, StartupInfo) {
     Store::open(config(dir)).unwrap()
 }
 
+/// For tests whose chunks must take as much room as they have bytes.
+fn open_plain(dir: &Path) -> (Store, StartupInfo) {
+    Store::open(Config { compresses: false, ..config(dir) }).unwrap()
+}
+
 fn dot(sequence: u64) -> Dot {
     Dot { origin: Origin { node: "node-a".parse().unwrap(), generation: 7 }, sequence }
 }

@@ -7,7 +7,7 @@ use super::*;
 const MIB: u64 = 1 << 20;
 
 fn offering(dir: &Path, bytes: u64) -> Store {
-    Store::open(Config { capacity: Some(bytes), ..config(dir) }).unwrap().0
+    Store::open(Config { capacity: Some(bytes), compresses: false, ..config(dir) }).unwrap().0
 }
 
 fn of_size(seed: u8, size: u64) -> Chunk {

@@ -213,6 +213,16 @@ async fn the_file_decides_its_form_and_the_scrub_corrects_the_row() {
 }
 
 #[tokio::test]
+async fn a_release_reports_the_room_that_it_frees() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_with(dir.path(), true);
+    let chunk = dump("surplus", FRAME_BYTES);
+    store.chunks().put(chunk.clone(), &[]).await.unwrap();
+    assert_eq!(store.release().delete(chunk.id(), |_, _| Ok(())).await.unwrap(), Ok(4095));
+    assert_eq!(usage(&store).await, (0, 0));
+}
+
+#[tokio::test]
 async fn capacity_and_the_forecast_count_bytes_on_disk() {
     let dir = tempfile::tempdir().unwrap();
     let size = 1 << 20;

@@ -94,7 +94,7 @@ pub(super) fn unreferenced(chunks: Vec<ChunkId>) -> Note {
 #[tokio::test]
 async fn a_release_takes_file_row_references_and_marks_along() {
     let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path());
+    let (store, _) = open_plain(dir.path());
     for chunk in both(1) {
         let id = chunk.id();
         store.chunks().put(chunk.clone(), &[dot(1)]).await.unwrap();
@@ -165,7 +165,7 @@ async fn a_promise_is_given_after_hashing_and_begins_anew_with_the_process() {
 #[tokio::test]
 async fn what_nothing_refers_to_is_collected_after_its_grace_and_nothing_else() {
     let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path());
+    let (store, _) = open_plain(dir.path());
     let [large, small] = both(4);
     let [unseen, recovered] = both(5);
     for chunk in [&large, &small] {

@@ -82,7 +82,7 @@ impl Pair {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let log = StatementLog::default();
-        let (store, _) = log.follow(|| open(dir.path()));
+        let (store, _) = log.follow(|| open_plain(dir.path()));
         Self { dir, store, log, oracle: with_triggers() }
     }
 
@@ -121,7 +121,7 @@ impl Pair {
     async fn restart(&mut self, meanwhile: impl FnOnce(&Path)) {
         self.store.close().await;
         meanwhile(&self.dir.path().join("data"));
-        self.store = self.log.follow(|| open(self.dir.path())).0;
+        self.store = self.log.follow(|| open_plain(self.dir.path())).0;
     }
 
     /// Two sealed packs without files, of which one is on another disk.

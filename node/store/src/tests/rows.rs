@@ -66,7 +66,7 @@ struct Both {
 impl Both {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (store, _) = open(dir.path());
+        let (store, _) = open_plain(dir.path());
         keep(&store, vec![survivor("live", LIVE, 1, true)]).await;
         end(&store, SEEN).await;
         let dropped = [(gone().origin.node, None)].into();

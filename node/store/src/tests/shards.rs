@@ -141,7 +141,7 @@ async fn an_interrupted_deletion_of_a_shard_is_finished_at_the_next_start() {
 #[tokio::test]
 async fn bytes_are_counted_by_form_with_their_surplus_and_promises() {
     let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path());
+    let (store, _) = open_plain(dir.path());
     let ([whole, filed, _], small) = (stripe(), chunk("small"));
     for piece in [&whole, &filed, &small, &chunk("owned")] {
         store.chunks().put(piece.clone(), &[dot(1)]).await.unwrap();
