@@ -13,6 +13,7 @@ use kepler_terminal::output::{Output, count};
 use super::merge::{Action, Options};
 use super::trees::{Survey, Trees};
 use crate::flags::Sync;
+use crate::refused_deletions::RefusedDeletions;
 
 /// A script may delete fewer files than this without a flag, even if they are most of the target.
 const MANY_FILES: u64 = 20;
@@ -65,6 +66,7 @@ pub async fn check_losses(
     trees: &Trees<'_>,
     output: &Output,
     sync: &Sync,
+    refused: &RefusedDeletions,
     options: &mut Options,
 ) -> Result<Clearance> {
     // With --at, the survey finds a gap in history before anything is changed.
@@ -76,7 +78,11 @@ pub async fn check_losses(
     let bar = if sync.quiet { ProgressBar::hidden() } else { output.counter("files compared") };
     let survey = trees.survey(options.clone(), &bar).await;
     bar.finish_and_clear();
-    let survey = survey?;
+    let mut survey = survey?;
+    if let Some(before) = refused.target_files() {
+        survey.target_files =
+            survey.target_files.min(before).max(survey.deleted_files + survey.emptied_files);
+    }
     // If both sides are read again, the source's disk may have died in between.
     options.max_delete = Some(sync.max_delete.unwrap_or(survey.deletions + MANY_FILES));
     let consent = Consent {
@@ -88,6 +94,11 @@ pub async fn check_losses(
     let target = sync.target.as_deref().unwrap_or_default();
     match judge(&survey, consent, source, target) {
         Verdict::Refuse(why) => {
+            if !sync.dry_run
+                && let Err(error) = refused.note(survey.target_files)
+            {
+                output.note(&format!("warning: {error:#}"));
+            }
             options.delete = false;
             options.skips_emptied = is_mass_emptying(&survey, consent);
             let skipped = match (sync.delete, options.skips_emptied) {

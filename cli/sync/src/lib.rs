@@ -25,6 +25,7 @@ mod pairing;
 mod patterns;
 mod pull;
 mod push;
+mod refused_deletions;
 mod remote;
 mod rule_files;
 mod trees;
@@ -65,6 +66,7 @@ use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;
 use self::push::{Pass, Push};
+use self::refused_deletions::RefusedDeletions;
 use self::trees::Trees;
 pub use self::two_way::control;
 use self::unsent_files::UnsentFiles;
@@ -169,7 +171,12 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         update: sync.update,
         prefix: prefix.to_owned(),
     };
-    let Clearance { plan, refusal } = guards::check_losses(&trees, output, &sync, &mut options).await?;
+    let refused = RefusedDeletions::beside(pairing.journal().filter(|_| sync.delete));
+    let Clearance { plan, refusal } =
+        guards::check_losses(&trees, output, &sync, &refused, &mut options).await?;
+    if options.delete && !sync.dry_run {
+        refused.clear();
+    }
     let deletes = options.delete;
     let actions = match plan {
         Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),

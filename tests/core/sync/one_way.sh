@@ -257,3 +257,17 @@ echo '403 POST /v1/compose' >faults
 proxied kepler sync clips kepler:anna/clips 2>&1 | grep 'four: cannot copy' >/dev/null
 kepler cat anna/clips/four | cmp - clips/four
 ok 'a second new name is copied, and a copy that fails is reported and uploaded'
+
+mkdir ransomed
+for number in $(seq 20); do echo "$number" >"ransomed/$number"; done
+kepler sync ransomed kepler:anna/ransomed --quiet
+kepler sync kepler:anna/ransomed second-copy --quiet
+for file in ransomed/*; do mv "$file" "$file.locked"; done
+for _ in 1 2; do refuses 'delete 20 of 20 files' kepler sync ransomed kepler:anna/ransomed --delete --quiet; done
+kepler sync ransomed kepler:anna/ransomed --delete --force --quiet
+for _ in 1 2; do refuses 'delete 20 of 20 files' kepler sync kepler:anna/ransomed second-copy --delete --quiet; done
+for number in $(seq 21); do echo "$number" >"ransomed/new-$number"; done
+kepler sync ransomed kepler:anna/ransomed --quiet
+rm ransomed/*.locked
+kepler sync ransomed kepler:anna/ransomed --delete --quiet
+ok 'a refusal of --delete holds after the new files were copied, and ends with a sync that may delete'
