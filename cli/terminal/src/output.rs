@@ -165,8 +165,10 @@ pub fn word(status: &impl serde::Serialize) -> String {
 pub fn period(secs: u64) -> String {
     let units =
         [(31_557_600, "year"), (2_630_016, "month"), (86_400, "day"), (3_600, "hour"), (60, "minute")];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| secs.is_multiple_of(*length)).unwrap_or((1, "second"));
+    let (length, unit) = units
+        .into_iter()
+        .find(|(length, _)| secs > 0 && secs.is_multiple_of(*length))
+        .unwrap_or((1, "second"));
     let number = secs / length;
     format!("{number} {unit}{}", if number == 1 { "" } else { "s" })
 }

@@ -95,6 +95,7 @@ fn describe(PolicyReport { history, versions, bytes }: &PolicyReport) -> String 
     let FolderHistory { folder, keep_secs, min_secs, set_on, reaches_back_to, .. } = history;
     let keeps = match keep_secs {
         0 => "off: earlier versions stay only for GC_GRACE_SECS (an hour by default); turn it on with --keep 30d".to_owned(),
+        _ if *min_secs == 0 => format!("{}, unless disks are full", period(*keep_secs)),
         _ => format!("{}, and {} even if disks are full", period(*keep_secs), period(*min_secs)),
     };
     let set_on = set_on.as_deref().unwrap_or("no folder: this is the cluster's default");
