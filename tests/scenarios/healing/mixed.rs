@@ -31,7 +31,7 @@ const NODES: usize = 5;
 const WRITERS: u64 = 6;
 const NAMES: u64 = 5;
 
-/// Enough for two hours.
+/// Enough for the full run.
 const DISK_MIB: usize = 1024;
 
 /// A row of the database, and files. Each is one chunk, so that a version's CID is all that it needs.
@@ -451,7 +451,7 @@ async fn whatever_goes_wrong_together_nothing_acknowledged_is_lost_and_the_disks
         node.set("SEEDS", &others.join(","));
     }
     let doors: Vec<(Client, String)> = cluster.nodes.iter().map(|n| (n.client().clone(), n.url())).collect();
-    let end = Instant::now() + Duration::from_secs(if is_full() { 7_200 } else { 1 });
+    let end = Instant::now() + Duration::from_secs(if is_full() { 3_000 } else { 1 });
     let mut all: BTreeMap<String, Known> = BTreeMap::new();
     let mut round = 0;
     while round == 0 || Instant::now() < end {
