@@ -101,5 +101,5 @@ async fn an_upload_that_is_larger_than_the_store_may_use_half_of_the_free_room()
     user.exits(1, &["put", "dense", "whole"])?;
     until_each_holds(&cluster, 0).await?;
     user.exits(0, &["put", "sparse", "sparse"])?;
-    until_each_holds(&cluster, 4).await
+    until_each_holds(&cluster, 3).await
 }

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use bytes::Bytes;
 use kepler_chunks::replicator::rules::PROMISE;
 use kepler_chunks::upload::OwedCopy;
+use kepler_store::offline::read_chunk_file;
 use kepler_store::{Config, Store};
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::version::{Dot, Origin};
@@ -156,7 +157,7 @@ async fn verify(data: &Path, round: u64, stored: &[(ChunkId, Dot)], queued: &[(C
     visit(&data.join("chunks"), &mut |path| {
         let name = path.file_name().unwrap().to_str().unwrap();
         let id: ChunkId = name.parse().unwrap_or_else(|_| panic!("round {round}: {name} is no chunk"));
-        let bytes = std::fs::read(path).unwrap();
+        let bytes = read_chunk_file(&id, path).unwrap();
         assert_eq!(ChunkId::of(Codec::Raw, &bytes), id, "round {round}: a torn chunk");
     });
     opened.epoch

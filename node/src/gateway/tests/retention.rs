@@ -208,7 +208,8 @@ async fn a_snapshot_counts_against_a_quota_and_ordinary_history_does_not() {
 
 #[tokio::test]
 async fn an_upload_without_a_size_leaves_room_and_an_idle_one_goes_before_history() {
-    let gateway = Gateway::on(TestNode::ready_with(&[("CAPACITY", "2MB")]).await, Config::default()).await;
+    let settings = [("CAPACITY", "2MB"), ("COMPRESSION", "off")];
+    let gateway = Gateway::on(TestNode::ready_with(&settings).await, Config::default()).await;
     let keep = Keep::new(DAY, Some(Duration::ZERO)).unwrap();
     gateway.node.root.set_history_policy(Folder::ROOT, Some(keep)).await.unwrap();
     let old = put(&gateway, "f", &"o".repeat(100_000)).await;
@@ -223,8 +224,34 @@ async fn an_upload_without_a_size_leaves_room_and_an_idle_one_goes_before_histor
 }
 
 #[tokio::test]
+async fn one_eviction_frees_the_missing_room_from_compressed_history() {
+    let gateway = Gateway::on(TestNode::ready_with(&[("CAPACITY", "2MB")]).await, Config::default()).await;
+    let keep = Keep::new(DAY, Some(Duration::ZERO)).unwrap();
+    gateway.node.root.set_history_policy(Folder::ROOT, Some(keep)).await.unwrap();
+    // Each version takes 4,095 bytes on disk.
+    for letter in 'a'..='l' {
+        put(&gateway, &format!("dump-{letter}"), &letter.to_string().repeat(200_000)).await;
+        put(&gateway, &format!("dump-{letter}"), "").await;
+    }
+    let history = async || gateway.get("/v1/health").await.json()["history"].clone();
+    until("history is measured", async || history().await["unique_bytes"] == 12 * 4095).await;
+
+    // This leaves about 19,000 bytes less than a twentieth of the capacity.
+    let noise: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(1_870_000).collect();
+    assert!(gateway.put("/v1/files/film", noise).await.status < 300);
+    let versions = async || history().await["versions"].as_u64().unwrap();
+    until("history is evicted", async || versions().await < 12).await;
+    assert_eq!(versions().await, 7);
+}
+
+#[tokio::test]
 async fn a_full_disk_evicts_history_beyond_the_minimum_and_then_refuses_writes_until_a_purge() {
-    let settings = [("CAPACITY", "2MB"), ("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1")];
+    let settings = [
+        ("CAPACITY", "2MB"),
+        ("COMPRESSION", "off"),
+        ("GC_GRACE_SECS", "1"),
+        ("INVENTORY_INTERVAL_SECS", "1"),
+    ];
     let gateway = Gateway::on(TestNode::ready_with(&settings).await, Config::default()).await;
     let root = &gateway.node.root;
     for (path, minimum) in [("old/", Duration::ZERO), ("young/", DAY)] {
