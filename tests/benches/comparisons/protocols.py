@@ -155,7 +155,7 @@ ON_COPIES = [
     ),
     Comparison(
         rows=[f"WebDAV: `rclone copy` of {TREE_FILES:,} source files"],
-        conditions="without rclone's pause of 10 ms between requests; the peer is `weed webdav`",
+        conditions="without rclone's pause of 10 ms between requests, which its release 1.60 cannot turn off; the peer is `weed webdav`",
         own=kepler_webdav,
         stores=[PeerStore("weed", weed_webdav)],
         needs=[RCLONE],
