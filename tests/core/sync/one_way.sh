@@ -127,6 +127,8 @@ true | kepler put --quiet - anna/dump --allow-empty
 is_stored anna/dump ''
 ok 'an empty pipe replaces no content'
 
+names_in() { find "$1" -mindepth 1 -printf '%f\n' | LC_ALL=C sort | xargs; }
+
 mkdir notes
 echo one | tee notes/{edited,untouched} >notes/kept
 kepler sync notes kepler:anna/notes --quiet
@@ -137,15 +139,15 @@ kepler sync kepler:anna/notes desk --quiet
 cp -a desk no-journal
 echo mine | tee desk/{later-edited,new} >desk/.DS_Store
 refuses 'later-edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --at early
-[ "$(ls -A desk | xargs)" = 'edited kept later-edited untouched' ]
+[ "$(names_in desk)" = 'edited kept later-edited untouched' ]
 echo mine >desk/edited
 kepler rm anna/notes/{edited,untouched,later-edited} >/dev/null
 refuses 'edited: the local file has changes' kepler sync kepler:anna/notes desk --delete --dry-run
 refuses 'add --force' kepler sync kepler:anna/notes desk --delete
-[ "$(ls desk | xargs)" = 'edited kept later later-edited' ]
+[ "$(names_in desk)" = 'edited kept later later-edited' ]
 kepler sync kepler:anna/notes desk --delete --force --quiet
 kepler sync kepler:anna/notes no-journal --delete --quiet
-[ "$(ls desk | xargs)" = 'kept later' ]
+[ "$(names_in desk)" = 'kept later' ]
 agree desk no-journal
 ok 'a download deletes extra files, but no edit of a file that it has fetched'
 
