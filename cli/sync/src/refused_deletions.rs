@@ -19,9 +19,11 @@ impl RefusedDeletions {
         Self { path: journal.map(|journal| journal.with_added_extension("refused")) }
     }
 
-    /// The files that the target had at the refusal, if one is open.
+    /// The files that the target had at the refusal, if one is open. A file that cannot be read, or that a power cut has
+    /// emptied, counts as 0, so that the refusal holds.
     pub fn target_files(&self) -> Option<u64> {
-        fs::read_to_string(self.path.as_ref()?).ok()?.parse().ok()
+        let path = self.path.as_ref()?;
+        path.exists().then(|| fs::read_to_string(path).ok().and_then(|text| text.parse().ok()).unwrap_or(0))
     }
 
     pub fn note(&self, target_files: u64) -> Result<()> {
@@ -35,5 +37,24 @@ impl RefusedDeletions {
         if let Some(path) = &self.path {
             let _ = fs::remove_file(path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_holds_even_if_its_file_is_damaged() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let refused = RefusedDeletions::beside(Some(folder.path().join("journal")));
+        assert_eq!(refused.target_files(), None);
+        refused.note(40)?;
+        assert_eq!(refused.target_files(), Some(40));
+        fs::write(folder.path().join("journal.refused"), "")?;
+        assert_eq!(refused.target_files(), Some(0));
+        refused.clear();
+        assert_eq!(refused.target_files(), None);
+        Ok(())
     }
 }
