@@ -14,9 +14,9 @@ CHECKOUT = Path(__file__).parents[2]
 
 # Larger than any store's chunk, so that a compressor never sees the sample repeat.
 DUMP_SAMPLE_BYTES = 16 << 20
-# Smaller than any store's chunk, so that each chunk has a mark.
-MARK_INTERVAL_BYTES = 64 << 10
-MARK_BYTES = 8
+# Smaller than any store's chunk, so that each chunk has a salt.
+SALT_INTERVAL_BYTES = 64 << 10
+SALT_BYTES = 8
 
 
 def flush(folder: Path) -> None:
@@ -47,17 +47,17 @@ def sql_dump(size: int) -> bytes:
 
 
 def programs_tar(size: int) -> bytes:
-    """A tar of this machine's programs. The random marks damage it, so it cannot be unpacked."""
+    """A tar of this machine's programs. The random salts damage it, so it cannot be unpacked."""
     return unique_content(programs_sample(size), size)
 
 
 def unique_content(sample: bytes, size: int) -> bytes:
-    """Repeats or cuts `sample` to `size`, and overwrites a few bytes of each chunk with a random mark."""
+    """Repeats or cuts `sample` to `size`, and overwrites a few bytes of each chunk with a random salt."""
     content = bytearray()
     while len(content) < size:
         content += memoryview(sample)[: size - len(content)]
-    for offset in range(0, size - MARK_BYTES + 1, MARK_INTERVAL_BYTES):
-        content[offset : offset + MARK_BYTES] = os.urandom(MARK_BYTES)
+    for offset in range(0, size - SALT_BYTES + 1, SALT_INTERVAL_BYTES):
+        content[offset : offset + SALT_BYTES] = os.urandom(SALT_BYTES)
     return bytes(content)
 
 

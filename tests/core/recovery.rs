@@ -42,10 +42,10 @@ impl Operator {
         Ok(out)
     }
 
-    /// Runs the page's block with this mark. Its example paths are replaced, and so are its names of nodes.
-    fn follow(&self, code: i32, mark: &str, paths: &[(&str, &Path)]) -> Result<Output> {
+    /// Runs the page's block with this label. Its example paths are replaced, and so are its names of nodes.
+    fn follow(&self, code: i32, label: &str, paths: &[(&str, &Path)]) -> Result<Output> {
         let page = read("docs/guide/RECOVERY.md")?;
-        let block = page.split_once(&format!("<!-- tested by: {mark} -->\n```sh\n"));
+        let block = page.split_once(&format!("<!-- tested by: {label} -->\n```sh\n"));
         let (block, _) =
             block.and_then(|(_, rest)| rest.split_once("```")).context("the page has no such block")?;
         let script = block.replace("attic pi", "node-b node-c").replace("nas-", "node-a-");

@@ -77,7 +77,7 @@ pub fn clean_token(text: &str) -> Option<String> {
 
 /// The JSON of a file that may have been edited by hand: without its byte order mark and comment lines.
 fn json_text(bytes: &[u8]) -> String {
-    let is_comment = |line: &&str| ["#", "//"].iter().any(|mark| line.trim_start().starts_with(mark));
+    let is_comment = |line: &&str| ["#", "//"].iter().any(|start| line.trim_start().starts_with(start));
     typed::decode(bytes).lines().filter(|line| !is_comment(line)).collect::<Vec<_>>().join("\n")
 }
 

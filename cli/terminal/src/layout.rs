@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use crate::local_time;
 
 /// Stands on both sides of a literal. Unicode reserves this character for a program's internal use.
-const MARK: char = '\u{fdd0}';
+const DELIMITER: char = '\u{fdd0}';
 
 /// The first words of lines that are shell commands.
 const PROGRAMS: [&str; 5] = ["kepler", "kepler-node", "sudo", "export", "restic"];
@@ -43,7 +43,7 @@ impl Layout<'_> {
 
     fn wrap(&self, line: &str) -> String {
         if is_command(line) {
-            return without_marks(line);
+            return without_delimiters(line);
         }
         let words = self.words(line);
         let indent = self.hanging_indent(&words);
@@ -92,7 +92,7 @@ impl Layout<'_> {
             let (word, after) = from_word.split_at(length);
             let text = match local_time::convert(word, &self.zone) {
                 Some(local) if self.name_length(word).is_none() => local,
-                _ => without_marks(word),
+                _ => without_delimiters(word),
             };
             words.push(Word { blanks_before, text });
             rest = after;
@@ -120,7 +120,7 @@ impl Layout<'_> {
 
 /// The bytes of the quotation or literal that `text` starts with.
 fn quoted_length(text: &str) -> Option<usize> {
-    let quote = text.chars().next().filter(|first| ['`', '"', MARK].contains(first))?;
+    let quote = text.chars().next().filter(|first| ['`', '"', DELIMITER].contains(first))?;
     let inner = text[quote.len_utf8()..].find(quote)?;
     Some(inner + 2 * quote.len_utf8())
 }
@@ -143,12 +143,12 @@ pub(crate) fn may_change(name: &str) -> bool {
 
 /// Makes each line of `text` one word.
 pub(crate) fn mark_literal(text: &str) -> String {
-    let escaped = text.replace(MARK, &MARK.escape_unicode().to_string());
-    escaped.lines().map(|line| format!("{MARK}{line}{MARK}")).collect::<Vec<_>>().join("\n")
+    let escaped = text.replace(DELIMITER, &DELIMITER.escape_unicode().to_string());
+    escaped.lines().map(|line| format!("{DELIMITER}{line}{DELIMITER}")).collect::<Vec<_>>().join("\n")
 }
 
-pub(crate) fn without_marks(text: &str) -> String {
-    text.replace(MARK, "")
+pub(crate) fn without_delimiters(text: &str) -> String {
+    text.replace(DELIMITER, "")
 }
 
 #[cfg(test)]

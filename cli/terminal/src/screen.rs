@@ -71,7 +71,7 @@ impl Stream {
     pub fn fit(self, text: &str) -> String {
         match self.layout() {
             Some(layout) => layout.fit(text),
-            None if is_terminal() => layout::without_marks(text),
+            None if is_terminal() => layout::without_delimiters(text),
             None => text.to_owned(),
         }
     }

@@ -19,7 +19,7 @@ use kepler_requests::{Condition, Effect, ErrorExt as _};
 use serde::{Deserialize, Serialize};
 
 use crate::remote::Remote;
-use crate::strays::{ATTEMPT, Attempt, has_mark};
+use crate::strays::{ATTEMPT, Attempt, has_attempt_id};
 
 /// The most unanswered attempts at one write that are remembered.
 const MAX_UNANSWERED: usize = 256;
@@ -40,7 +40,7 @@ pub struct Write {
     pub base: Base,
     /// What is stored beside the bytes.
     pub attributes: Attributes,
-    /// The size of the new version, if the write is marked. A client that appends keeps the mark, but changes the size.
+    /// The size of the new version, if the write is marked. A client that appends keeps the id, but changes the size.
     pub marked_size: Option<u64>,
 }
 
@@ -72,7 +72,7 @@ pub trait Channel {
         async { Ok(None) }
     }
 
-    /// Whether a version has the bytes that are being written. A channel that cannot compare them trusts the mark.
+    /// Whether a version has the bytes that are being written. A channel that cannot compare them trusts the id.
     fn has_our_bytes(&self, write: &Write, _version: &Remote) -> impl Future<Output = Result<bool>> {
         async { Ok(write.marked_size.is_some()) }
     }
@@ -250,14 +250,14 @@ impl Attempts {
     /// Whether a version is one of the unanswered attempts.
     async fn wrote(&self, write: &Write, channel: &impl Channel, version: &Remote) -> Result<bool> {
         let may_be_ours = match write.marked_size {
-            Some(_) => self.has_mark(&version.attributes, version.size),
+            Some(_) => self.has_attempt_id(&version.attributes, version.size),
             None => !self.are_refused(),
         };
         Ok(may_be_ours && channel.has_our_bytes(write, version).await?)
     }
 
-    fn has_mark(&self, attributes: &Attributes, size: u64) -> bool {
-        self.unanswered.iter().any(|(id, sent)| has_mark(attributes, id) && size == *sent)
+    fn has_attempt_id(&self, attributes: &Attributes, size: u64) -> bool {
+        self.unanswered.iter().any(|(id, sent)| has_attempt_id(attributes, id) && size == *sent)
     }
 
     /// Whether the name has gained a version of another client beside `ours`.
@@ -266,7 +266,7 @@ impl Attempts {
             return Ok(false);
         }
         let is_ours = |version: &&VersionInfo| match write.marked_size {
-            Some(_) => self.has_mark(&version.attributes, version.size),
+            Some(_) => self.has_attempt_id(&version.attributes, version.size),
             None => version.cid == ours.root,
         };
         let known = match &write.base {

@@ -33,9 +33,9 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// Whether it wrote this version. A client that changes part of a file keeps the mark, so the bytes must match too.
+    /// Whether it wrote this version. A client that changes part of a file keeps the id, so the bytes must match too.
     pub fn wrote(&self, root: ChunkId, size: u64, attributes: &Attributes) -> bool {
-        has_mark(attributes, &self.id) && self.size == size && self.root.is_none_or(|ours| ours == root)
+        has_attempt_id(attributes, &self.id) && self.size == size && self.root.is_none_or(|ours| ours == root)
     }
 }
 
@@ -44,8 +44,9 @@ impl Attempt {
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
     /// Its attribute [`ATTEMPT`] has this value.
-    Mark(String),
-    /// It was written before this time. A move and a multipart upload have no mark.
+    #[serde(rename = "mark")]
+    AttemptId(String),
+    /// It was written before this time. A move and a multipart upload have no id.
     Before(UnixMillis),
 }
 
@@ -59,17 +60,18 @@ impl Sign {
     pub fn is_on(&self, head: &HistoryVersion, earlier: &[HistoryVersion]) -> bool {
         match self {
             Self::Before(time) => head.created_at < *time,
-            // A write surfaces once. A second version with its mark was restored by a user.
-            Self::Mark(id) => {
-                has_mark(&head.attributes, id) && !earlier.iter().any(|it| has_mark(&it.attributes, id))
+            // A write surfaces once. A second version with its id was restored by a user.
+            Self::AttemptId(id) => {
+                has_attempt_id(&head.attributes, id)
+                    && !earlier.iter().any(|it| has_attempt_id(&it.attributes, id))
             }
         }
     }
 }
 
-/// Whether a version has the mark of the attempt `id`, or of any attempt of the [series](crate::attempts::Attempts::begin_series) `id`.
-pub fn has_mark(attributes: &Attributes, id: &str) -> bool {
-    attributes.get(ATTEMPT).is_some_and(|mark| mark.starts_with(id.as_bytes()))
+/// Whether a version was written by the attempt `id`, or by any attempt of the [series](crate::attempts::Attempts::begin_series) `id`.
+pub fn has_attempt_id(attributes: &Attributes, id: &str) -> bool {
+    attributes.get(ATTEMPT).is_some_and(|found| found.starts_with(id.as_bytes()))
 }
 
 /// Adds a stray, and keeps only the latest `most`.
@@ -82,20 +84,20 @@ pub fn remember<T>(strays: &mut VecDeque<T>, stray: T, most: usize) {
 mod tests {
     use super::*;
 
-    fn version(second: u32, mark: &str) -> HistoryVersion {
+    fn version(second: u32, id: &str) -> HistoryVersion {
         let version = serde_json::json!({
             "name": "f", "version": "v", "cid": ChunkId::LEAST, "size": 0, "head": true,
-            "created_at": format!("1970-01-01T00:00:0{second}Z"), "attributes": { "attempt": mark },
+            "created_at": format!("1970-01-01T00:00:0{second}Z"), "attributes": { "attempt": id },
         });
         serde_json::from_value(version).unwrap()
     }
 
     #[test]
     fn a_restored_or_later_version_is_no_stray() {
-        let mark = Sign::Mark("lost".to_owned());
-        assert!(mark.is_on(&version(9, "lost"), &[version(1, "retry")]));
-        assert!(!mark.is_on(&version(9, "retry"), &[version(1, "retry")]));
-        assert!(!mark.is_on(&version(9, "lost"), &[version(1, "lost")]));
+        let sign = Sign::AttemptId("lost".to_owned());
+        assert!(sign.is_on(&version(9, "lost"), &[version(1, "retry")]));
+        assert!(!sign.is_on(&version(9, "retry"), &[version(1, "retry")]));
+        assert!(!sign.is_on(&version(9, "lost"), &[version(1, "lost")]));
         let time = Sign::Before(UnixMillis(5_000));
         assert!(time.is_on(&version(4, "any"), &[]));
         assert!(!time.is_on(&version(6, "any"), &[]));

@@ -13,15 +13,15 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, XattrFlags};
 pub const SCRATCH: &str = ".kepler-export-";
 
 /// The extended attribute of a target, which outlasts the scratch folder.
-const MARK: &str = "user.kepler.export";
+const ATTRIBUTE: &str = "user.kepler.export";
 
 /// Marks a target. On a disk without extended attributes, only an unfinished export can be repeated.
-pub fn mark(target: &OwnedFd) {
-    let _ = rustix::fs::fsetxattr(target, MARK, b"1", XattrFlags::empty());
+pub fn mark_target(target: &OwnedFd) {
+    let _ = rustix::fs::fsetxattr(target, ATTRIBUTE, b"1", XattrFlags::empty());
 }
 
 pub fn is_marked(target: &OwnedFd) -> bool {
-    rustix::fs::fgetxattr(target, MARK, &mut [0_u8; 1][..]).is_ok()
+    rustix::fs::fgetxattr(target, ATTRIBUTE, &mut [0_u8; 1][..]).is_ok()
 }
 
 /// The scratch folders in a target.

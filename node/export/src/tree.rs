@@ -105,7 +105,7 @@ impl Tree {
                 );
             }
         }
-        earlier::mark(&root);
+        earlier::mark_target(&root);
         // They are emptied first, since the disk may be full, and removed last, since they mark the target.
         leftovers.iter().for_each(|folder| empty_scratch(folder));
         // Random, so that no stored name leads into it.

@@ -112,7 +112,10 @@ impl CatalogHandle {
             // These would delay the commands that finish open writes.
             (Room::Nothing, command) => {
                 harmless
-                    || matches!(command, Command::Delete { .. } | Command::Mark { .. } | Command::End { .. })
+                    || matches!(
+                        command,
+                        Command::Delete { .. } | Command::WriteMarker { .. } | Command::End { .. }
+                    )
             }
         };
         if refused {
@@ -254,7 +257,7 @@ const fn begins_request(command: &Command) -> bool {
             | Command::Sync
             | Command::Begin { .. }
             | Command::Delete { .. }
-            | Command::Mark { .. }
+            | Command::WriteMarker { .. }
             | Command::End { .. }
     )
 }

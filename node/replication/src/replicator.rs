@@ -204,7 +204,7 @@ pub struct Driver {
     applied_roster: Option<u64>,
     replies: BTreeMap<u64, Reply>,
     next_token: u64,
-    /// Done once all marks handed over so far are on disk.
+    /// Done once all notes handed over so far are on disk.
     noted: Shared<BoxFuture<'static, ()>>,
     publisher: EventPublisher,
     departure: Departure,
@@ -436,11 +436,11 @@ impl Driver {
                     let noting = async move {
                         before.await;
                         if let Err(error) = store.holdings().note(note).await {
-                            warn!(%error, "could not save chunk marks");
+                            warn!(%error, "could not save the grace times of chunks");
                         }
                     };
                     self.noted = noting.boxed().shared();
-                    // Write the marks even if no page is requested next.
+                    // Write the notes even if no page is requested next.
                     self.handles.tasks.spawn(self.noted.clone());
                 }
                 Action::Sum { id, cuts, may_prune } => {

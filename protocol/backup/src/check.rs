@@ -176,7 +176,7 @@ pub async fn check(repository: &Repository<'_>, newest: Option<&str>, damage: &m
         }
         damage.require_files()?;
         for (_, snapshot) in &snapshots.list {
-            index.mark(lock, snapshot.tree).await?;
+            index.mark_tree(lock, snapshot.tree).await?;
         }
         if let Some(id) = newest.filter(|newest| !has_snapshot(&snapshots, newest)) {
             return Err(Error::Damaged(format!("the newest snapshot, {id}, is missing")));

@@ -49,7 +49,7 @@ pub async fn prune(
         }
         let expired = expired(&snapshots, &repository.client.cluster, keep, plan.time);
         for (_, snapshot) in snapshots.list.iter().filter(|(id, _)| !expired.contains(id)) {
-            index.mark(lock, snapshot.tree).await?;
+            index.mark_tree(lock, snapshot.tree).await?;
         }
         let is_run_unfinished = unfinished.is_some();
         if let Some(source) = unfinished {

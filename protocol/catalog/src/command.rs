@@ -217,7 +217,7 @@ pub enum Command {
     },
     /// Writes a delete marker: a tombstone that is a past version too, even where nothing is live. Turns history on.
     /// Answered by [`Outcome::Published`] or [`Outcome::Refused`].
-    Mark {
+    WriteMarker {
         name: Name,
         attributes: Attributes,
         precondition: Precondition,

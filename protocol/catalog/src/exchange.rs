@@ -424,14 +424,18 @@ impl Catalog {
         // Past versions are sent only of the origins that were asked for.
         let keeps_history = self.keeps_history();
         let brings_past_version = |dot: &Dot| !keeps_history || current.wanted.origin(&dot.origin).is_some();
-        let marks = |dot: &Dot| part.last && current.theirs.contains(dot) && brings_past_version(dot);
+        let is_seen = |dot: &Dot| part.last && current.theirs.contains(dot) && brings_past_version(dot);
         for past_version in past_versions {
             // A stub is adopted only while its dot is unseen, and marks it then.
             let has_stub = part.stubs.binary_search_by_key(&past_version.dot(), |stub| stub.dot).is_ok();
-            self.knowledge.adopt_past(step.storage, past_version, !has_stub && marks(&past_version.dot()))?;
+            self.knowledge.adopt_past(
+                step.storage,
+                past_version,
+                !has_stub && is_seen(&past_version.dot()),
+            )?;
         }
         for stub in part.stubs.iter().filter(|stub| stub.name.as_ref() == Some(&part.name)) {
-            self.knowledge.adopt_stub(step.storage, stub, marks(&stub.dot))?;
+            self.knowledge.adopt_stub(step.storage, stub, is_seen(&stub.dot))?;
         }
         tombstones::adopt(step.storage, part.tombstones.iter().flatten())?;
         for tombstone in part.tombstones.iter().flatten() {

@@ -95,7 +95,7 @@ impl Knowledge {
         self.seen.contains(dot)
     }
 
-    fn mark(&mut self, storage: &mut dyn Storage, dot: Dot) -> Result<()> {
+    fn mark_seen(&mut self, storage: &mut dyn Storage, dot: Dot) -> Result<()> {
         if self.seen.contains(&dot) {
             return Ok(());
         }
@@ -176,7 +176,7 @@ impl Knowledge {
                 storage.remove_survivor(&dot)?;
                 tombstones::keep(storage, &survivor.version)?;
                 if !survivor.published {
-                    self.mark(storage, dot)?; // It was never published, so no peer will send it.
+                    self.mark_seen(storage, dot)?; // It was never published, so no peer will send it.
                 }
                 changes::retire(storage, self.keeps_history, survivor, Some(version))?;
             } else if self.keeps_history {
@@ -188,7 +188,7 @@ impl Knowledge {
                 storage.put_stub(&Stub { dot, name, by })?;
             }
         }
-        self.mark(storage, version.dot)?;
+        self.mark_seen(storage, version.dot)?;
         relocation::await_target(storage, &self.seen, version)?;
         changes::apply_note(storage, version, |dot| self.contains(dot))?;
         if is_late {
@@ -211,7 +211,7 @@ impl Knowledge {
         if !is_plausible(version) || is_accounted_for(storage, &ours, version)? {
             return Ok(false);
         }
-        self.mark(storage, version.dot)?;
+        self.mark_seen(storage, version.dot)?;
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
         deferred::note(storage, version)?;
         Ok(true)
@@ -223,11 +223,11 @@ impl Knowledge {
             return Ok(());
         }
         storage.put_stub(&Stub { dot, name: None, by: None })?;
-        self.mark(storage, dot)
+        self.mark_seen(storage, dot)
     }
 
-    /// Adopts a peer's stub. Set `mark` only if the peer has seen the dot, and all its rows of the name have arrived.
-    pub fn adopt_stub(&mut self, storage: &mut dyn Storage, stub: &Stub, mark: bool) -> Result<()> {
+    /// Adopts a peer's stub. Set `is_seen` only if the peer has seen the dot, and all its rows of the name have arrived.
+    pub fn adopt_stub(&mut self, storage: &mut dyn Storage, stub: &Stub, is_seen: bool) -> Result<()> {
         if storage.survivor(&stub.dot)?.is_some_and(|s| Some(&s.version.name) != stub.name.as_ref()) {
             return Ok(());
         }
@@ -235,22 +235,22 @@ impl Knowledge {
             if storage.stub(&stub.dot)?.is_none() {
                 storage.put_stub(stub)?;
             }
-            if mark {
-                self.mark(storage, stub.dot)?;
+            if is_seen {
+                self.mark_seen(storage, stub.dot)?;
             }
         }
         Ok(())
     }
 
-    /// Takes over a past version of a peer. `mark`: as in [`Self::adopt_stub`].
+    /// Takes over a past version of a peer. `is_seen`: as in [`Self::adopt_stub`].
     pub fn adopt_past(
         &mut self,
         storage: &mut dyn Storage,
         past_version: &PastVersion,
-        mark: bool,
+        is_seen: bool,
     ) -> Result<()> {
         changes::adopt(storage, past_version, self.contains(&past_version.dot()))?;
-        if mark { self.mark(storage, past_version.dot()) } else { Ok(()) }
+        if is_seen { self.mark_seen(storage, past_version.dot()) } else { Ok(()) }
     }
 
     /// Drops a survivor that a peer reports as superseded. All of that peer's survivors of the name must be known here.

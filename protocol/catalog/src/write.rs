@@ -93,7 +93,7 @@ impl Catalog {
                 };
                 self.start(step, op, progress)
             }
-            Command::Mark { name, attributes, precondition, created_at, by } => {
+            Command::WriteMarker { name, attributes, precondition, created_at, by } => {
                 let goal = Goal::Write { content: None, created_at, by };
                 let op = Operation::new(Some(id), name, goal, precondition, Durability::Quorum);
                 let dot = self.next_dot(step.storage)?;
@@ -146,9 +146,10 @@ impl Catalog {
     fn refusal_reason(&self, step: &Step<'_>, command: &Command) -> Option<String> {
         let writes = match command {
             Command::Publish { .. } | Command::Abort { .. } | Command::Settle { .. } => return None,
-            Command::Begin { .. } | Command::Delete { .. } | Command::Mark { .. } | Command::End { .. } => {
-                true
-            }
+            Command::Begin { .. }
+            | Command::Delete { .. }
+            | Command::WriteMarker { .. }
+            | Command::End { .. } => true,
             Command::Read { .. } | Command::Sync | Command::SeenForSnapshot => false,
         };
         if self.operations.len() >= MAX_OPERATIONS {

@@ -56,7 +56,7 @@
 //! | --- | --- | --- |
 //! | [`Action::Sum`] | [`ActionOutcome::Summed`] | makes the chunks pending that have changed or are due, and reads the sums of the others. Deletes ended references, checking [`rules::prune`] |
 //! | [`Action::Page`] | [`ActionOutcome::Page`] | reads the rows after a chunk that are pending or in scope, in the store's own order, except those marked gone |
-//! | [`Action::Note`] | nothing | writes grace marks in one transaction, and settles the chunks that have not changed since the last [`Action::Sum`] |
+//! | [`Action::Note`] | nothing | writes grace times in one transaction, and settles the chunks that have not changed since the last [`Action::Sum`] |
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer, and reports [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
 //! | [`Action::Look`] | [`ActionOutcome::Looked`] | looks up chunks and the digests of their references |

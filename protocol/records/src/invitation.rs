@@ -10,7 +10,7 @@ use crate::records::update;
 
 /// Spends an invitation, and returns the name under which its machine is welcomed.
 ///
-/// A machine that asks again has its mark written again. The first attempt may have got no answer, and could still lose to
+/// A machine that asks again has its `Spent` entry written again. The first attempt may have got no answer, and could still lose to
 /// another machine's.
 pub fn spend(
     request: Request,

@@ -111,7 +111,7 @@ pub enum Call {
     /// [`Reply::Chain`].
     Chain(Name, Versioning, Vec<VersionId>),
     /// Writes an S3 delete marker. Replied to with [`Reply::Stored`].
-    Mark { name: Name, attributes: Attributes, precondition: Precondition },
+    WriteMarker { name: Name, attributes: Attributes, precondition: Precondition },
     /// Writes an S3 version of a name again, under its label. Replied to with [`Reply::Done`].
     Reinstate(Name, Box<Entry>, Precondition),
     /// Ends past versions, whatever protects them. Replied to with [`Reply::Done`].

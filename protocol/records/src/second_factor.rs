@@ -4,7 +4,7 @@
 //! is given before the guess is counted.
 
 mod codes;
-pub mod password_mark;
+pub mod password_flag;
 #[cfg(test)]
 mod tests;
 

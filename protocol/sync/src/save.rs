@@ -1,7 +1,7 @@
 //! Recognizes a concurrent version that its own writer has replaced.
 //!
 //! An upload whose node dies can stay hidden on that node while the writer saves the file again. It surfaces later as a
-//! concurrent version. Each upload has a mark, so that every client can tell this from a conflict between two writers.
+//! concurrent version. Each upload has a stamp, so that every client can tell this from a conflict between two writers.
 
 use kepler_types::attributes::{Attributes, InvalidAttribute};
 use kepler_types::chunk::{ChunkId, Codec};
@@ -20,18 +20,23 @@ pub struct Save<'a> {
 }
 
 impl<'a> Save<'a> {
-    /// Adds the mark to an upload of `cid` to `name`.
+    /// Adds the stamp to an upload of `cid` to `name`.
     ///
     /// # Errors
     /// The attributes have no room for it.
-    pub fn mark(self, attributes: &mut Attributes, name: &str, cid: ChunkId) -> Result<(), InvalidAttribute> {
+    pub fn stamp(
+        self,
+        attributes: &mut Attributes,
+        name: &str,
+        cid: ChunkId,
+    ) -> Result<(), InvalidAttribute> {
         attributes.insert(ATTRIBUTE, format!("{}.{}.{}", self.writer, self.time.0, seal(name, cid)))
     }
 
-    /// Reads the mark of a version. One that a copy, a move or an append has carried over does not count.
+    /// Reads the stamp of a version. One that a copy, a move or an append has carried over does not count.
     pub fn of(attributes: &'a Attributes, name: &str, cid: ChunkId) -> Option<Self> {
-        let (mark, sealed) = str::from_utf8(attributes.get(ATTRIBUTE)?).ok()?.rsplit_once('.')?;
-        let (writer, time) = mark.split_once('.').filter(|_| sealed == seal(name, cid))?;
+        let (stamp, sealed) = str::from_utf8(attributes.get(ATTRIBUTE)?).ok()?.rsplit_once('.')?;
+        let (writer, time) = stamp.split_once('.').filter(|_| sealed == seal(name, cid))?;
         Some(Self { writer, time: UnixMillis(time.parse().ok()?) })
     }
 
@@ -53,10 +58,10 @@ mod tests {
     const SAVE: Save<'_> = Save { writer: "laptop", time: UnixMillis(5) };
 
     #[test]
-    fn a_mark_counts_only_for_its_own_name_and_content() {
+    fn a_stamp_counts_only_for_its_own_name_and_content() {
         let (mut attributes, cid) = (Attributes::default(), ChunkId::of(Codec::Raw, b"a"));
         assert_eq!(Save::of(&attributes, "note", cid), None);
-        SAVE.mark(&mut attributes, "note", cid).unwrap();
+        SAVE.stamp(&mut attributes, "note", cid).unwrap();
         assert_eq!(attributes.get("sync"), Some(&b"laptop.5.8b8ba3d85708a5a"[..]));
         assert_eq!(Save::of(&attributes, "note", cid), Some(SAVE));
         assert_eq!(Save::of(&attributes, "moved", cid), None);

@@ -195,7 +195,7 @@ pub enum Bug {
     /// A purge checks the lock of a version and ends it without marking it.
     PurgeUnmarked,
     /// A version that is marked as removed can be locked.
-    HoldOverridesMark,
+    HoldOverridesRemoval,
     /// A change of a record is written once, so a write that failed earlier can replace it.
     CommitsOnce,
     /// The deletion of an S3 version does not read the name again after its repair.

@@ -139,8 +139,8 @@ fn trim(text: &str) -> &str {
 
 /// The text before the first `#` that follows white space and whose remainder satisfies `is_comment`.
 fn before_comment(line: &str, is_comment: impl Fn(&str) -> bool) -> &str {
-    let mut marks = line.match_indices('#').map(|(at, _)| at);
-    let start = marks.find(|&at| line[..at].ends_with(char::is_whitespace) && is_comment(&line[at + 1..]));
+    let mut hashes = line.match_indices('#').map(|(at, _)| at);
+    let start = hashes.find(|&at| line[..at].ends_with(char::is_whitespace) && is_comment(&line[at + 1..]));
     trim(&line[..start.unwrap_or(line.len())])
 }
 

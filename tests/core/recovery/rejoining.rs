@@ -10,8 +10,8 @@ use kepler_tests::waits::eventually;
 use super::{Operator, add_disk, await_copy, kill_all};
 
 /// The command is refused until the node has noticed that it has no majority.
-async fn forget(operator: &Operator, mark: &str) -> Result<()> {
-    eventually("the others are forgotten", async || operator.follow(0, mark, &[]).is_ok()).await
+async fn forget(operator: &Operator, label: &str) -> Result<()> {
+    eventually("the others are forgotten", async || operator.follow(0, label, &[]).is_ok()).await
 }
 
 async fn await_reason(node: &Node, reason: &str) -> Result<()> {

@@ -49,8 +49,8 @@ fn files_of(root: &Path) -> Vec<PathBuf> {
 }
 
 fn has_test(source: &str) -> bool {
-    let marks = ["#[test]", "#[tokio::test", "#[cfg(test)]"];
-    source.lines().any(|line| marks.iter().any(|mark| line.trim_start().starts_with(mark)))
+    let starts = ["#[test]", "#[tokio::test", "#[cfg(test)]"];
+    source.lines().any(|line| starts.iter().any(|start| line.trim_start().starts_with(start)))
 }
 
 /// Whether a doc comment may have a block that rustdoc runs. Only a block that is marked as `text` is known not to be one.
@@ -58,7 +58,7 @@ fn has_example(source: &str) -> bool {
     let mut is_in_text = false;
     let mut follows_paragraph = false;
     for line in source.lines().map(str::trim_start) {
-        if ["/**", "/*!", "#[doc = include", "#![doc = include"].iter().any(|mark| line.starts_with(mark)) {
+        if ["/**", "/*!", "#[doc = include", "#![doc = include"].iter().any(|start| line.starts_with(start)) {
             return true;
         }
         let doc = line.strip_prefix("///").or_else(|| line.strip_prefix("//!")).unwrap_or("");

@@ -57,7 +57,7 @@ pub enum Ask {
         precondition: Precondition,
     },
     /// Writes a delete marker.
-    Mark { name: Name, attributes: Attributes, precondition: Precondition },
+    WriteMarker { name: Name, attributes: Attributes, precondition: Precondition },
     /// Ends past versions, and turns history on.
     End {
         /// The name that the request is filed under; the records may be of any.
@@ -81,7 +81,7 @@ impl Ask {
         match self {
             Self::Put { name, .. }
             | Self::Delete { name, .. }
-            | Self::Mark { name, .. }
+            | Self::WriteMarker { name, .. }
             | Self::End { name, .. }
             | Self::Get { name, .. }
             | Self::List { name } => name,

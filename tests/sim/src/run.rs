@@ -160,14 +160,14 @@ impl<P: Process> Run<P> {
     /// Lets time pass.
     pub fn advance(&mut self, time: Duration) {
         let until = self.world.now() + time;
-        self.world.mark(until, u64::MAX);
+        self.world.set_alarm(until, u64::MAX);
         while let Some(happening) = self.world.next(until) {
             if let Happening::Answered { operation, answer, .. } = &happening {
                 self.requests.note_answer(*operation, answer);
             }
             match happening {
-                Happening::Mark(u64::MAX) if self.world.now() == until => break,
-                Happening::Mark(mark) => self.marked(mark),
+                Happening::Alarm(u64::MAX) if self.world.now() == until => break,
+                Happening::Alarm(alarm) => self.handle_alarm(alarm),
                 Happening::Stepped(place) => self.stepped(place),
                 Happening::Answered { operation: operation @ procedures::FIRST.., answer, .. } => {
                     self.request_ended(operation, Some(answer));
@@ -192,11 +192,11 @@ impl<P: Process> Run<P> {
                     }
                     let away = self.harm.leaving.remove(&place).unwrap_or(Duration::from_secs(1));
                     let away = if self.healed { Duration::from_secs(1) } else { away };
-                    self.world.mark(self.world.now() + away, RESTART + place as u64);
+                    self.world.set_alarm(self.world.now() + away, RESTART + place as u64);
                 }
                 Happening::Stopped(place) => {
                     let at = self.world.now() + Duration::from_secs(1);
-                    self.world.mark(at, RESTART + place as u64);
+                    self.world.set_alarm(at, RESTART + place as u64);
                 }
             }
         }
@@ -216,18 +216,18 @@ impl<P: Process> Run<P> {
         self.send(place, operation, ask);
     }
 
-    fn marked(&mut self, mark: u64) {
-        match mark {
+    fn handle_alarm(&mut self, alarm: u64) {
+        match alarm {
             u64::MAX => {}
-            procedures::FIRST.. => self.timer_fired(mark),
-            RESTART.. => self.start((mark - RESTART) as usize),
+            procedures::FIRST.. => self.timer_fired(alarm),
+            RESTART.. => self.start((alarm - RESTART) as usize),
             QUESTION.. => {
-                let planned = self.plan.questions[(mark - QUESTION) as usize];
+                let planned = self.plan.questions[(alarm - QUESTION) as usize];
                 self.ask(&planned);
             }
-            UNDO.. if !self.healed => self.undo((mark - UNDO) as usize),
+            UNDO.. if !self.healed => self.undo((alarm - UNDO) as usize),
             UNDO.. => {}
-            _ => self.inject(mark as usize),
+            _ => self.inject(alarm as usize),
         }
     }
 

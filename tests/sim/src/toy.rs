@@ -171,7 +171,7 @@ impl Machine {
                 return;
             }
             Ask::Put { value, .. } => Some(*value),
-            Ask::Delete { .. } | Ask::Mark { .. } | Ask::End { .. } => None,
+            Ask::Delete { .. } | Ask::WriteMarker { .. } | Ask::End { .. } => None,
         };
         room.sequence += 1;
         let own = |v: &&Version| !self.config.local_context || v.dot.origin.node == self.seat.id;

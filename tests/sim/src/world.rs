@@ -32,7 +32,7 @@ enum Event<P: Process> {
     Effect { from: Place, run: u64, output: Output<P>, decided: Instant },
     Wake { place: Place, run: u64, at: Instant },
     Impatient { operation: u64 },
-    Mark(u64),
+    Alarm(u64),
 }
 
 /// What was done to a datagram that somebody overheard.
@@ -91,8 +91,8 @@ pub enum Happening {
     },
     /// A client gave up: its process died, or took too long.
     Broken { operation: u64 },
-    /// A mark set by [`World::mark`] was reached.
-    Mark(u64),
+    /// An alarm set by [`World::set_alarm`] was reached.
+    Alarm(u64),
     /// A forged datagram changed what a process believes of the members.
     Tampered {
         /// Who believed it.
@@ -189,9 +189,9 @@ impl<P: Process> World<P> {
         Clocks { now: Instant::ZERO + since, wall: self.wall(place) }
     }
 
-    /// Has [`Happening::Mark`] told at an instant.
-    pub fn mark(&mut self, at: Instant, mark: u64) {
-        self.heap.at(at, Event::Mark(mark));
+    /// Has [`Happening::Alarm`] told at an instant.
+    pub fn set_alarm(&mut self, at: Instant, alarm: u64) {
+        self.heap.at(at, Event::Alarm(alarm));
     }
 
     /// Whether a process runs at a place, frozen or not.
@@ -399,7 +399,7 @@ impl<P: Process> World<P> {
                     self.happenings.push_back(Happening::Broken { operation });
                 }
             }
-            Event::Mark(mark) => self.happenings.push_back(Happening::Mark(mark)),
+            Event::Alarm(alarm) => self.happenings.push_back(Happening::Alarm(alarm)),
         }
     }
 

@@ -72,7 +72,7 @@ pub fn folder_id(of: &Metadata) -> Option<String> {
 }
 
 /// Differs after any change to the file at `path`, even one that keeps its size and modification time.
-pub fn change_mark(_path: &Path, found: &Metadata) -> Option<String> {
+pub fn change_token(_path: &Path, found: &Metadata) -> Option<String> {
     identity(found)
 }
 

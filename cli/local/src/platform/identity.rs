@@ -20,7 +20,7 @@ pub fn machine_id() -> String {
 ///
 /// # Errors
 /// The file cannot be found.
-pub fn file_mark(path: &Path) -> io::Result<Option<String>> {
+pub fn file_identity(path: &Path) -> io::Result<Option<String>> {
     let created = if is_wine() { None } else { path.metadata()?.created().ok() };
     let created = created.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
     let number = lasting_number(path)?;
@@ -75,16 +75,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_survives_a_write_and_a_rename_but_not_a_copy() -> io::Result<()> {
+    fn an_identity_survives_a_write_and_a_rename_but_not_a_copy() -> io::Result<()> {
         let folder = tempfile::tempdir()?;
         let [first, renamed, copy] = ["first", "renamed", "copy"].map(|name| folder.path().join(name));
         std::fs::write(&first, "a")?;
-        let mark = file_mark(&first)?;
+        let identity = file_identity(&first)?;
         std::fs::write(&first, "b")?;
         std::fs::rename(&first, &renamed)?;
         std::fs::copy(&renamed, &copy)?;
-        assert_eq!(file_mark(&renamed)?, mark);
-        assert_ne!(file_mark(&copy)?, mark);
+        assert_eq!(file_identity(&renamed)?, identity);
+        assert_ne!(file_identity(&copy)?, identity);
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
-use kepler_transfer::strays::{Attempt, has_mark, remember};
+use kepler_transfer::strays::{Attempt, has_attempt_id, remember};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -78,7 +78,7 @@ impl Strays {
 
     /// Records a lookup of `name`, given the attributes of its head.
     pub fn note_lookup(&self, name: &Name, head: Option<&Attributes>) {
-        let is_head = |attempt: &Attempt| head.is_some_and(|head| has_mark(head, &attempt.id));
+        let is_head = |attempt: &Attempt| head.is_some_and(|head| has_attempt_id(head, &attempt.id));
         let mut all = self.all.lock();
         for stray in all.iter_mut().filter(|stray| stray.name == *name && !stray.attempts.iter().any(is_head))
         {

@@ -247,8 +247,8 @@ impl<'a> Work<'a> {
             _ => task.entry.local_content(),
         };
         let Some(content) = content else { return Ok(()) };
-        unanswered.marks().into_iter().for_each(|mark| self.strays.add(path, content, Sign::Mark(mark)));
-        if !unanswered.has_unmarked() {
+        unanswered.ids().into_iter().for_each(|id| self.strays.add(path, content, Sign::AttemptId(id)));
+        if !unanswered.has_one_without_id() {
             return Ok(());
         }
         if !matches!(task.step, Step::MoveFolder { .. }) {

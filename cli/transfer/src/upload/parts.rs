@@ -57,7 +57,7 @@ pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt>
     let upload = begin(request, length).await?;
     let multipart = Multipart { request, upload };
     let stored = multipart.send_and_complete(length).await;
-    // The next run has another mark, so it would not find these parts.
+    // The next run has another attempt id, so it would not find these parts.
     let cannot_resume =
         request.upload.unanswered.is_some() && request.upload.attributes.get(ATTEMPT).is_some();
     if stored.as_ref().is_err_and(|error| error.is_lack_of_room() || cannot_resume) {

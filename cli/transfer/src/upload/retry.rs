@@ -86,9 +86,9 @@ impl Channel for Command<'_> {
             upload.source = Source::NOTHING;
             request = Request { change: &at_end, snapshot: None, ..request };
         }
-        let mark = write.attributes.get(ATTEMPT).map(|mark| String::from_utf8_lossy(mark).into_owned());
+        let id = write.attributes.get(ATTEMPT).map(|id| String::from_utf8_lossy(id).into_owned());
         let unanswered = upload.unanswered.clone().unwrap_or_default();
-        unanswered.watch(mark, Request { upload: &upload, ..request }.send()).await
+        unanswered.watch(id, Request { upload: &upload, ..request }.send()).await
     }
 
     async fn wait(&mut self, error: Error) -> Result<()> {

@@ -88,7 +88,7 @@ impl Worker {
         is_current
     }
 
-    /// Reads the sums once the marks before them are on disk.
+    /// Reads the sums once the notes before them are on disk.
     pub(super) fn sum(
         &self,
         id: ActionId,
@@ -111,7 +111,7 @@ impl Worker {
         });
     }
 
-    /// Reads a page once the marks before it are on disk.
+    /// Reads a page once the notes before it are on disk.
     pub(super) fn page(
         &self,
         id: ActionId,

@@ -195,7 +195,7 @@ impl RestoreRun {
 
     /// Makes history keep what is about to be replaced.
     async fn mark_restore_points(&self, reading: &SnapshotReader<'_>) -> Result<()> {
-        let now = self.backups.writer.mark_time();
+        let now = self.backups.writer.cutoff_time();
         let is_in_place = reading.snapshot.own && self.request.to.is_none();
         let back_to = if is_in_place { reading.snapshot.time } else { UnixMillis(0) };
         let point = RestorePoint { by: self.by.clone(), back_to: Some(back_to), undone: None };

@@ -81,10 +81,10 @@ impl ForgottenMachines {
             if stored.value.is_locked_out_with(&in_use) {
                 self.procedures.delete_if_unchanged(&stored).await?;
             } else {
-                let mark = |machine: Option<ForgottenMachine>| {
+                let update = |machine: Option<ForgottenMachine>| {
                     Some(ForgottenMachine { has_outlasted_reset: true, ..machine? })
                 };
-                self.procedures.change(stored.key, mark).await?;
+                self.procedures.change(stored.key, update).await?;
             }
         }
         Ok(())

@@ -163,7 +163,7 @@ impl Folders {
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let mut client = Client { submitted, has_previewed, lines: Some(sender) };
         if has_previewed && is_delete {
-            client.send(FolderLine::Started { at: self.writer.mark_time() }).await;
+            client.send(FolderLine::Started { at: self.writer.cutoff_time() }).await;
         }
         self.tasks.spawn(async move {
             let this = &running.folders;

@@ -87,7 +87,7 @@ impl ObjectVersions {
     async fn mark_removed(&self, name: &Name, entry: Option<Entry>, bypass: bool) -> Removal {
         let Some(entry) = entry else { return Ok(None) };
         self.past.enable().await?;
-        self.procedures.run(removal::mark(name.clone(), &entry, bypass), None).await?;
+        self.procedures.run(removal::mark_removed(name.clone(), &entry, bypass), None).await?;
         Ok(Some(entry))
     }
 

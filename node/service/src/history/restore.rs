@@ -242,7 +242,7 @@ impl Restorer {
             }
             None => None,
         };
-        let at = self.writer.mark_time();
+        let at = self.writer.cutoff_time();
         let started =
             RestoreLine::Started { at, as_of: moment.as_ref().map(|moment| moment.as_of.token.clone()) };
         let (folder, after) = match restore.subject.clone() {

@@ -78,7 +78,7 @@ impl Chains {
         versioning: &Versioning,
         part: Part<'_>,
     ) -> Result<Chain, ReadError> {
-        // The sweep deletes a mark after its past versions, so the marks are read first.
+        // The sweep deletes a removal flag after its past versions, so the flags are read first.
         let states = self.local_states(name).await?;
         let history = self.past.of_name(name, Select::All, None, self.limits.versions_at_once).await?;
         self.chain_of(history, &states, versioning, part).await

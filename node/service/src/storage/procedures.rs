@@ -194,7 +194,7 @@ impl Procedures {
             Call::Chain(name, versioning, ids) => Reply::Chain(Box::new(
                 self.chains.chain(&name, &versioning, Part { ids: &ids, length: 0 }).await?,
             )),
-            Call::Mark { name, attributes, precondition } => {
+            Call::WriteMarker { name, attributes, precondition } => {
                 Reply::Stored(self.writer.mark_deleted(&name, attributes, precondition, by).await?.dot)
             }
             Call::Reinstate(name, entry, precondition) => {

@@ -105,8 +105,8 @@ impl Writer {
     }
 
     /// The present time. This node dates its later writes after it.
-    pub fn mark_time(&self) -> UnixMillis {
-        self.backend.clock.mark()
+    pub fn cutoff_time(&self) -> UnixMillis {
+        self.backend.clock.cutoff()
     }
 
     /// The settings of buckets that this node's writes follow.
@@ -268,7 +268,7 @@ impl Writer {
         precondition: Precondition,
         by: Option<CallerId>,
     ) -> Result<Version, WriteError> {
-        let command = Command::Mark {
+        let command = Command::WriteMarker {
             name: name.clone(),
             attributes,
             precondition,

@@ -268,7 +268,7 @@ async fn concurrent_deletions_of_versions_leave_the_one_that_none_named() {
 }
 
 #[tokio::test]
-async fn the_sweep_finishes_a_deletion_whose_node_died_after_the_mark() {
+async fn the_sweep_finishes_a_deletion_whose_node_died_after_the_removal() {
     let gateway = versioned().await;
     let s3 = S3::root(&gateway);
     for key in ["overwritten", "hidden"] {
@@ -280,8 +280,8 @@ async fn the_sweep_finishes_a_deletion_whose_node_died_after_the_mark() {
         ("only", s3.put("/b/only", "").await),
     ] {
         let key = VersionKey { name: format!("b/{key}").parse().unwrap(), identity: id.parse().unwrap() };
-        let mark = VersionState { removed: Some(UnixMillis(1)), ..VersionState::default() };
-        gateway.node.services.records.put(&key, &mark, kepler_api::Durability::Quorum).await.unwrap();
+        let removed = VersionState { removed: Some(UnixMillis(1)), ..VersionState::default() };
+        gateway.node.services.records.put(&key, &removed, kepler_api::Durability::Quorum).await.unwrap();
     }
     until("reads return the latest versions", async || {
         gateway.node.names().await == ["b/", "b/hidden", "b/overwritten"]

@@ -1,6 +1,6 @@
-//! The inventory of chunks for the replicator, and its marks on surplus and unreferenced ones.
+//! The inventory of chunks for the replicator, and the grace times of surplus and unreferenced ones.
 //!
-//! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
+//! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Grace times are
 //! running time, so no downtime and no wall clock shortens a grace.
 
 mod only_past;
@@ -323,7 +323,7 @@ impl Holdings {
         self.db.query(read).await
     }
 
-    /// Keeps marks, in one transaction; none of what was deleted since it was read: it may come back, and would be old then.
+    /// Keeps grace times, in one transaction; none of what was deleted since it was read: it may come back, and would be old then.
     ///
     /// # Errors
     /// The database failed; none is kept.

@@ -231,7 +231,7 @@ impl References {
         Ok(())
     }
 
-    /// Notes that the present transaction has marked a chunk as recovered, so that no recount in progress clears the mark.
+    /// Notes that the present transaction has marked a chunk as recovered, so that no recount in progress clears the flag.
     pub(crate) fn count_doubt(&self) {
         self.doubts.fetch_add(1, Ordering::Relaxed);
     }

@@ -2,7 +2,7 @@
 //!
 //! A deletion starts with one transaction that applies the rule of `protocol::replicator` to facts read in that transaction,
 //! and marks the row *gone*. From then on the chunk counts as absent and cannot be promised. Its file is unlinked, the
-//! folder synced, and the row deleted with its references and marks. For a small chunk the first transaction does all of it.
+//! folder synced, and the row deleted with its references and grace times. For a small chunk the first transaction does all of it.
 //! Invariants:
 //!
 //! - All of it happens while no other operation on the chunk's file runs, so a chunk that is stored

@@ -42,7 +42,7 @@ pub(super) async fn refresh(db: &Database, now: i64, gc_grace: GcGrace) -> Resul
     in_steps(db, String::new(), |db, after| uncount_changed(db, &after)).await
 }
 
-/// Applies the part of a note that concerns the sums, after its marks.
+/// Applies the part of a note that concerns the sums, after its grace times.
 pub(super) fn note(db: &Connection, cuts: &Cuts, note: &Note) -> Result<(), DatabaseError> {
     let mut leaves = LeafEdits::new(db);
     for item in &note.settled {

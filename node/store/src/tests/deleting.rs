@@ -92,7 +92,7 @@ pub(super) fn unreferenced(chunks: Vec<ChunkId>) -> Note {
 }
 
 #[tokio::test]
-async fn a_release_takes_file_row_references_and_marks_along() {
+async fn a_release_takes_file_row_references_and_grace_times_along() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open_plain(dir.path());
     for chunk in both(1) {
@@ -185,7 +185,7 @@ async fn what_nothing_refers_to_is_collected_after_its_grace_and_nothing_else() 
     assert_eq!(collect(3_600_000, CALM).await, (0, 0), "the grace period is not over");
     assert_eq!(collect(0, Calm { ready: false, ..CALM }).await, (0, 0));
     assert_eq!(collect(0, Calm { breaker: true, ..CALM }).await, (0, 0));
-    // A reference that comes again takes the mark away.
+    // A reference that comes again ends the grace period.
     store.chunks().put(small.clone(), &[dot(2)]).await.unwrap();
     assert_eq!(collect(0, CALM).await, (1, large.bytes().len() as u64));
     store.holdings().note(unreferenced(all.clone())).await.unwrap();

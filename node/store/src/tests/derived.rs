@@ -233,8 +233,8 @@ fn change_chunk_row(db: &Connection, rng: &mut Rng) -> Result<(), DatabaseError>
         3 => chunks::forget_lost(db, &either)?,
         4 => chunks::mark_unreadable(db, &either)?,
         5 => {
-            let mark = "UPDATE chunks SET gone = 1 WHERE id = ?1 AND gone = 0";
-            if db.execute(mark, [in_file.to_string()])? > 0 {
+            let sql = "UPDATE chunks SET gone = 1 WHERE id = ?1 AND gone = 0";
+            if db.execute(sql, [in_file.to_string()])? > 0 {
                 chunks::derived::make_pending(db, &in_file.to_string())?;
             }
         }

@@ -50,8 +50,8 @@ fn timeless(holding: Holding) -> (ChunkId, String) {
     let surplus = surplus.map(|surplus| surplus.owners);
     // The size of what is not here is known to one of them alone, and used by none.
     let size = if file { size } else { 0 };
-    let marks = (unreferenced_for.is_some(), surplus);
-    (chunk, format!("{:?}", (size, file, kept, recovered, lost, live, references, marks)))
+    let graces = (unreferenced_for.is_some(), surplus);
+    (chunk, format!("{:?}", (size, file, kept, recovered, lost, live, references, graces)))
 }
 
 struct Both {

@@ -145,18 +145,18 @@ impl<'a> Index<'a> {
         Ok(self.places.first(kind, id)?.map(|place| place.plain_length.into()))
     }
 
-    /// Whether [`Index::mark`] has reached it.
+    /// Whether [`Index::mark_tree`] has reached it.
     pub fn is_used(&self, kind: Kind, id: Id) -> Result<bool> {
         Ok(self.places.first(kind, id)?.is_some_and(|place| place.is_used))
     }
 
     /// Marks a leaf as used, if the index has it.
     pub fn mark_leaf(&mut self, id: Id) -> Result<()> {
-        self.places.mark(Kind::Data, id).map(drop)
+        self.places.mark_used(Kind::Data, id).map(drop)
     }
 
     /// Marks every blob below a tree as used. Fails if one is not in the index.
-    pub async fn mark(&mut self, lock: &HeldLock<'_>, root: Id) -> Result<()> {
+    pub async fn mark_tree(&mut self, lock: &HeldLock<'_>, root: Id) -> Result<()> {
         #[derive(Deserialize)]
         struct Links {
             content: Option<Box<[Id]>>,
@@ -164,14 +164,14 @@ impl<'a> Index<'a> {
         }
         let mut open = vec![root];
         while let Some(tree) = open.pop() {
-            if self.places.mark(Kind::Tree, tree)?.ok_or_else(|| unlisted(tree))? {
+            if self.places.mark_used(Kind::Tree, tree)?.ok_or_else(|| unlisted(tree))? {
                 continue;
             }
             lock.renew().await?;
             for Links { content, subtree } in self.tree(tree).await? {
                 open.extend(subtree);
                 for id in content.into_iter().flatten() {
-                    self.places.mark(Kind::Data, id)?.ok_or_else(|| unlisted(id))?;
+                    self.places.mark_used(Kind::Data, id)?.ok_or_else(|| unlisted(id))?;
                 }
             }
         }

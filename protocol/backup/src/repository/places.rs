@@ -58,7 +58,7 @@ impl Places {
     }
 
     /// Marks a blob as used. Returns whether it was so before, or `None` if it has no place.
-    pub fn mark(&mut self, kind: Kind, id: Id) -> Result<Option<bool>> {
+    pub fn mark_used(&mut self, kind: Kind, id: Id) -> Result<Option<bool>> {
         let mut places = self.all(kind, id)?;
         let Some(first) = places.first_mut() else { return Ok(None) };
         let was_used = std::mem::replace(&mut first.is_used, true);

@@ -235,7 +235,7 @@ fn a_delete_marker_outlives_its_tombstone_until_it_is_ended() {
     let markers = [attributes, Attributes::default()].map(|attributes| {
         let (name, precondition, created_at) = (name("x"), Precondition::None, UnixMillis(7));
         let command =
-            Command::Mark { name, attributes: attributes.clone(), precondition, created_at, by: None };
+            Command::WriteMarker { name, attributes: attributes.clone(), precondition, created_at, by: None };
         let marker = published(net.ask(0, command));
         assert_eq!(past_version(&net, 0, &marker).marker(), Some(&attributes));
         marker.dot

@@ -277,7 +277,7 @@ impl Window {
         fresh
     }
 
-    /// Moves every mark `by` places back.
+    /// Moves every bit `by` places back.
     fn slide(&mut self, by: u64) {
         if by >= Self::SIZE {
             self.bits = [0; 4];

@@ -2,7 +2,7 @@
 //!
 //! All three are changes of one record, so they are ordered: a version that is locked cannot be removed, and one that is
 //! removed cannot be locked. Removal only marks the version. Its data ends by a later write, which is made only after the
-//! mark has been [stored for good](crate::records::update).
+//! removal flag has been [stored for good](crate::records::update).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -123,7 +123,7 @@ impl VersionState {
             Edit::Remove { .. } if self.removed.is_some() => {}
             Edit::Remove { bypass } if is_locked(&protection, now, *bypass) => return locked(protection),
             Edit::Remove { .. } => (self.removed, self.protection) = (Some(now), Protection::default()),
-            _ if self.removed.is_some() && !Bug::HoldOverridesMark.is_planted() => {
+            _ if self.removed.is_some() && !Bug::HoldOverridesRemoval.is_planted() => {
                 return Err(HistoryRefusal::Removed(name.clone()));
             }
             Edit::Retention { to, bypass } => {
@@ -151,7 +151,7 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
             settings.check(*retention, now)?;
         }
         apply(&calls, &key, initial, &edit, now).await?;
-        // A mark is deleted after its version, so the record may have come too late, also if an earlier request created it.
+        // A removal flag is deleted after its version, so the record may have come too late, also if an earlier request created it.
         if is_lock {
             calls.leave(Some(
                 "the lock was stored, but its version may have been deleted: repeat the request".to_owned(),

@@ -171,7 +171,7 @@ struct Selection {
 
 /// The S3 versions of one name whose writes are all victims, with the locks that they were created with.
 #[derive(Default)]
-struct Marks {
+struct PendingRemovals {
     needed: BTreeMap<Dot, Protection>,
     /// The versions that were written again, where that write stays.
     spared: BTreeSet<Dot>,
@@ -365,7 +365,7 @@ impl Purge {
     async fn try_prepare(&mut self, mandate: &Mandate, plan: &mut Plan) -> Result<(), Stop> {
         let now = mandate.time.agreed;
         let bypass = self.request.bypass;
-        let mut marks = BTreeMap::<Name, Marks>::new();
+        let mut removals = BTreeMap::<Name, PendingRemovals>::new();
         let mut live = Vec::new();
         plan.is_covered = true;
         for (name, dots) in plan.victims.iter().filter(|(_, dots)| !dots.is_empty()) {
@@ -374,7 +374,7 @@ impl Purge {
                 let case = walk.case(&self.calls, &mandate.rules, &timeline).await??;
                 check_unprotected(&case, dots, now, bypass)?;
                 if case.chain.is_some() && !Bug::PurgeUnmarked.is_planted() {
-                    marks.entry(name.clone()).or_default().add(&case, dots);
+                    removals.entry(name.clone()).or_default().add(&case, dots);
                 }
                 let mut past = timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
                 let is_witnessed = past.all(|past_version| mandate.covers(past_version));
@@ -388,8 +388,8 @@ impl Purge {
             return Ok(());
         }
         plan.is_covered &= live.is_empty();
-        for (name, marks) in marks {
-            for (identity, initial) in marks.needed {
+        for (name, removals) in removals {
+            for (identity, initial) in removals.needed {
                 let key = VersionKey { name: name.clone(), identity };
                 if plan.marked.insert(key.clone()) {
                     object_lock::apply(&self.calls, &key, initial, &Edit::Remove { bypass }, now).await?;
@@ -455,7 +455,7 @@ fn check_unprotected(
     lock.map_or(Ok(()), |protection| Err(HistoryRefusal::Locked { name: name.clone(), protection }))
 }
 
-impl Marks {
+impl PendingRemovals {
     /// Adds the next older timeline, in which the versions with these dots are victims.
     fn add(&mut self, case: &Case<'_>, dots: &BTreeSet<Dot>) {
         for version in case.timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone()) {

@@ -209,7 +209,7 @@ struct Candidate {
     /// The time up to which history is incomplete without it.
     horizon: UnixMillis,
     /// The version that must be marked as removed first, because it could still be locked.
-    mark: Option<(VersionKey, Protection)>,
+    removal: Option<(VersionKey, Protection)>,
 }
 
 impl Sweep {
@@ -289,11 +289,11 @@ impl Sweep {
                 Verdict::Ordinary { until, .. } => {
                     let identity = identity_of_past(past_version);
                     let is_marked = case.states.get(&identity).is_some_and(|state| state.removed.is_some());
-                    let needs_mark = (case.bucket.lock.is_some() || is_marked)
+                    let needs_removal = (case.bucket.lock.is_some() || is_marked)
                         && past_version.marker().is_none()
                         && !remaining.contains(&identity);
                     let key = || VersionKey { name: timeline.name.clone(), identity };
-                    let mark = needs_mark.then(|| (key(), initial_protection(&past_version.version)));
+                    let removal = needs_removal.then(|| (key(), initial_protection(&past_version.version)));
                     candidates.push(Candidate {
                         dot: past_version.dot(),
                         bytes: weights.get(index).copied().unwrap_or(0),
@@ -302,7 +302,7 @@ impl Sweep {
                         horizon: past_version
                             .ended_at()
                             .max(case.witness_until(past_version).unwrap_or_default()),
-                        mark,
+                        removal,
                     });
                 }
             }
@@ -312,9 +312,9 @@ impl Sweep {
 
     async fn end(&mut self, candidates: Vec<Candidate>) -> Result<(), Stop> {
         let mut dots = Vec::new();
-        for Candidate { dot, bytes, mark, .. } in candidates {
-            // A mark in the local catalog may be one that lost its vote, so it is committed again.
-            if let Some((key, initial)) = mark
+        for Candidate { dot, bytes, removal, .. } in candidates {
+            // A removal flag in the local catalog may be one that lost its vote, so it is committed again.
+            if let Some((key, initial)) = removal
                 && !self.remove(&key, initial).await?
             {
                 continue;

@@ -362,7 +362,7 @@ fn a_bucket_keeps_its_lock_until_it_is_deleted_and_if_an_object_arrives_meanwhil
 }
 
 #[test]
-fn a_hold_and_a_purge_exclude_each_other_and_a_late_mark_does_not_count() {
+fn a_hold_and_a_purge_exclude_each_other_and_a_late_removal_does_not_count() {
     let mut world = World::new(0);
     world.version("b/", true);
     let purged = world.put("b/purged");
@@ -379,10 +379,10 @@ fn a_hold_and_a_purge_exclude_each_other_and_a_late_mark_does_not_count() {
         record::name_of::<object_lock::VersionState>(&VersionKey { name: name("b/held"), identity: held })
             .unwrap();
     world.edit("b/held", held, Edit::Remove { bypass: false }).unwrap();
-    let mut mark = world.live.remove(&record).unwrap().remove(0);
+    let mut removal = world.live.remove(&record).unwrap().remove(0);
     world.edit("b/held", held, Edit::LegalHold(true)).unwrap();
-    mark.count = 1;
-    world.surface(mark);
+    removal.count = 1;
+    world.surface(removal);
     world.sweep();
     assert!(world.has(held) && world.purge("b/held").is_err());
     world.edit("b/held", held, Edit::LegalHold(false)).unwrap();

@@ -25,7 +25,7 @@ const LENGTH: usize = 20;
 /// The number of random characters in an id, which gives 90 bits.
 pub const RANDOM: usize = LENGTH - 2;
 
-/// The prefix of a home-only key's id. The mark is in the id, so the secret, tickets and backups all carry it. One random id
+/// The prefix of a home-only key's id. The prefix is in the id, so the secret, tickets and backups all carry it. One random id
 /// in 2^30 has this prefix by chance, and 60 random bits remain.
 const HOME_ONLY_PREFIX: &str = "KPATHOME";
 

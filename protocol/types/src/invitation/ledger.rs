@@ -1,7 +1,7 @@
 //! The cluster's record of an invitation, and the rules for spending it.
 //!
 //! Invariant: at most one machine is welcomed per invitation. A contact answers only after it has stored that machine's
-//! [`Spent`] mark in the [`Entry`], so that no other mark can take its place.
+//! [`Spent`] value in the [`Entry`], so that no other one can take its place.
 
 use minicbor::{Decode, Encode};
 

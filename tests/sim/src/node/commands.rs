@@ -124,9 +124,14 @@ impl Node {
                     Command::Delete { name, version: only, precondition, durability, created_at, by: None };
                 (command, Issued::Last { operation })
             }
-            Ask::Mark { name, attributes, precondition } => {
-                let command =
-                    Command::Mark { name, attributes, precondition, created_at: clocks.wall, by: None };
+            Ask::WriteMarker { name, attributes, precondition } => {
+                let command = Command::WriteMarker {
+                    name,
+                    attributes,
+                    precondition,
+                    created_at: clocks.wall,
+                    by: None,
+                };
                 (command, Issued::Last { operation })
             }
             Ask::End { dots, fate, .. } => {

@@ -1,7 +1,7 @@
 //! What a run of a process measures by itself, whatever the planted bugs believe: time that a process
 //! ran, graces, promises, deaths, and what was sent within a second.
 //!
-//! Marks live and die with the database that they are about, so that a restored one is judged by its own.
+//! These times live and die with the database that they are about, so that a restored one is judged by its own.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use kepler_types::time::Instant;
 use crate::invariants::Invariant;
 use crate::process::Deleted;
 
-type Marks = BTreeMap<ChunkId, Duration>;
+type ChunkTimes = BTreeMap<ChunkId, Duration>;
 
 /// With who owned the chunk then.
 type Graces = BTreeMap<ChunkId, (Duration, Vec<NodeId>)>;
@@ -31,11 +31,11 @@ pub struct Witness {
     wall: u64,
     /// Since when, in uptime, a chunk has been noted as superfluous, or as unreferenced.
     pub(super) surplus: Graces,
-    pub(super) unreferenced: Marks,
+    pub(super) unreferenced: ChunkTimes,
     /// When, in uptime, a chunk was promised last.
-    pub(super) promised: Marks,
+    pub(super) promised: ChunkTimes,
     /// Of a database that was put aside.
-    backup: (Graces, Marks),
+    backup: (Graces, ChunkTimes),
     /// When members were last seen dying.
     pub(super) deaths: BTreeMap<NodeId, Duration>,
     /// What was deleted since this was asked last.

@@ -87,14 +87,14 @@ impl<P: Process> Run<P> {
                 self.world.kill(place, random.bool());
                 self.harm.lost_reservations += 1;
                 let back = self.world.now() + Duration::from_millis(random.u64(..500));
-                self.world.mark(back, RESTART + place as u64);
+                self.world.set_alarm(back, RESTART + place as u64);
             }
         }
     }
 
     fn later(&mut self, index: usize, time: Duration) {
         let at = self.world.now() + time;
-        self.world.mark(at, UNDO + index as u64);
+        self.world.set_alarm(at, UNDO + index as u64);
         self.harm.active.insert(index);
     }
 

@@ -66,15 +66,15 @@ impl<P: Process> Run<P> {
         self.started_at = self.world.now();
         let offset = self.started_at.since(Instant::ZERO);
         for (index, (at, _)) in self.plan.faults.iter().enumerate() {
-            self.world.mark(*at + offset, index as u64);
+            self.world.set_alarm(*at + offset, index as u64);
         }
         for (index, question) in self.plan.questions.iter().enumerate() {
-            self.world.mark(question.at + offset, QUESTION + index as u64);
+            self.world.set_alarm(question.at + offset, QUESTION + index as u64);
         }
         let Options { nodes, late, chaos, .. } = self.plan.options;
         for index in 0..late {
             let at = self.started_at + chaos * (index as u32 + 1) / (late as u32 + 2);
-            self.world.mark(at, RESTART + (nodes - late + index) as u64);
+            self.world.set_alarm(at, RESTART + (nodes - late + index) as u64);
         }
         self.start_procedures();
         if self.is_coded() {

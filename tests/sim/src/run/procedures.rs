@@ -41,7 +41,7 @@ use crate::network::Place;
 use crate::process::{Answer, Durable as _, Process};
 use crate::rng;
 
-/// The first operation number and mark that belongs to this module.
+/// The first operation number and alarm that belongs to this module.
 pub(super) const FIRST: u64 = 1 << 43;
 
 /// One in so many moves, and one in so many writes of records, is followed by a crash before any message about it leaves.
@@ -153,12 +153,12 @@ impl<P: Process> Run<P> {
         if is_exposed && self.procedures.random.u32(..one_in) == 0 {
             self.world.kill(place, false);
             let back = self.world.now() + self.up_to(Duration::from_secs(15));
-            self.world.mark(back, RESTART + place as u64);
+            self.world.set_alarm(back, RESTART + place as u64);
         }
     }
 
-    pub(super) fn timer_fired(&mut self, mark: u64) {
-        if let Some(then) = self.procedures.timers.remove(&mark) {
+    pub(super) fn timer_fired(&mut self, alarm: u64) {
+        if let Some(then) = self.procedures.timers.remove(&alarm) {
             then(self, ());
         }
     }
@@ -220,7 +220,7 @@ impl<P: Process> Run<P> {
     fn after(&mut self, wait: Duration, action: impl FnOnce(&mut Self) + 'static) {
         self.procedures.last += 1;
         self.procedures.timers.insert(self.procedures.last, Box::new(move |run, ()| action(run)));
-        self.world.mark(self.now() + wait, self.procedures.last);
+        self.world.set_alarm(self.now() + wait, self.procedures.last);
     }
 
     fn is_alive(&self, host: Host) -> bool {

@@ -57,7 +57,7 @@ impl<P: Process> Run<P> {
             Ask::Put { name, moved, .. } => {
                 moved.iter().map(|moved| write(&moved.name, true)).chain([write(name, false)]).collect()
             }
-            Ask::Delete { name, .. } | Ask::Mark { name, .. } => vec![write(name, true)],
+            Ask::Delete { name, .. } | Ask::WriteMarker { name, .. } => vec![write(name, true)],
             Ask::End { .. } | Ask::Get { .. } | Ask::List { .. } => Vec::new(),
         };
         writes.retain(|write| !write.name.is_system());

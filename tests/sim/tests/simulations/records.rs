@@ -204,11 +204,11 @@ fn history_purged_in_a_race_with_its_hold_is_found() {
 
 #[test]
 fn history_held_after_its_removal_is_found() {
-    found(Bug::HoldOverridesMark, 6, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
+    found(Bug::HoldOverridesRemoval, 6, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 3));
 }
 
 #[test]
-fn history_unlocked_by_a_late_mark_is_found() {
+fn history_unlocked_by_a_late_removal_is_found() {
     found(Bug::CommitsOnce, 103, &[Invariant::ObjectLockProtects], runner(Records::ObjectLock, 4));
 }
 

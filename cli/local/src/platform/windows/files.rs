@@ -54,7 +54,7 @@ pub const fn folder_id(_: &Metadata) -> Option<String> {
 }
 
 /// NTFS has a change time. FAT has none, and reports a constant or the modification time.
-pub fn change_mark(path: &Path, _: &Metadata) -> Option<String> {
+pub fn change_token(path: &Path, _: &Metadata) -> Option<String> {
     super::kernel::change_time(path).ok().map(|time| time.to_string())
 }
 

@@ -20,8 +20,11 @@ pub fn of(place: &Path, found: &Metadata) -> String {
     if found.is_dir() {
         return format!("/{mode:o} {}", files::folder_id(found).unwrap_or_default());
     }
-    let stamp =
-        format!("{}/{mode:o} {}", size_and_time(found), files::change_mark(place, found).unwrap_or_default());
+    let stamp = format!(
+        "{}/{mode:o} {}",
+        size_and_time(found),
+        files::change_token(place, found).unwrap_or_default()
+    );
     if change_time::is_missing(place, found) {
         format!("{stamp} week {}", change_time::week())
     } else {

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use kepler_local::platform::identity::{file_mark, machine_id};
+use kepler_local::platform::identity::{file_identity, machine_id};
 use kepler_sync::Origin;
 use kepler_terminal::output::Output;
 use serde_json::json;
@@ -20,8 +20,8 @@ const ORIGIN: &str = "origin";
 /// path stands for the database.
 fn origin_of(home: &Home) -> Result<Origin> {
     let database = home.database();
-    let mark = file_mark(&database).with_context(|| format!("read {}", database.display()))?;
-    Ok(Origin { machine: id_of(Path::new(&machine_id())), file: mark.unwrap_or_else(|| home.id()) })
+    let identity = file_identity(&database).with_context(|| format!("read {}", database.display()))?;
+    Ok(Origin { machine: id_of(Path::new(&machine_id())), file: identity.unwrap_or_else(|| home.id()) })
 }
 
 /// Why the state was not made in this folder, if it was not. States of earlier releases do not say, and are trusted.

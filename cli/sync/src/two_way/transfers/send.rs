@@ -64,10 +64,10 @@ impl Sender<'_> {
             turn: turn.cloned(),
             ..Upload::new(source, config.name(&entry.path)?)
         };
-        // A multipart upload resumes only with the same attributes, so it gets no mark.
+        // A multipart upload resumes only with the same attributes, so it gets no stamp.
         if let Content::File { cid, size: ..LARGE } = local.content {
             let save = Save { writer, time: SystemTime::now().into() };
-            save.mark(&mut upload.attributes, upload.name.as_str(), cid)?;
+            save.stamp(&mut upload.attributes, upload.name.as_str(), cid)?;
         }
         let describe = |now: &_| check(now).map(|()| upload.attributes.clone());
         let Receipt { cid, size, version, .. } = store_described(client, &upload, describe, bar).await?;

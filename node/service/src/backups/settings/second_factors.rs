@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use kepler_records::second_factor::{SecondFactor, SecondFactorRecord, Seed, password_mark};
+use kepler_records::second_factor::{SecondFactor, SecondFactorRecord, Seed, password_flag};
 use kepler_types::access::{KeyId, User};
 use minicbor::{Decode, Encode};
 
@@ -30,11 +30,11 @@ impl Backups {
         for user in users.values_mut() {
             match records.remove(&user.id) {
                 Some(SecondFactorRecord(Some(factor))) => {
-                    user.password = user.password.map(password_mark::add);
+                    user.password = user.password.map(password_flag::add);
                     let seed = self.keys.second_factors.open_seed(&factor).await?;
                     saved.insert(user.id.clone(), SavedFactor { factor, seed });
                 }
-                Some(SecondFactorRecord(None)) => user.password = user.password.map(password_mark::remove),
+                Some(SecondFactorRecord(None)) => user.password = user.password.map(password_flag::remove),
                 None => {}
             }
         }

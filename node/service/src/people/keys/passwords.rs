@@ -6,7 +6,7 @@ use std::time::Duration;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use aws_lc_rs::constant_time;
 use kepler_records::attempts::{Attempts, Budget};
-use kepler_records::second_factor::{CodeRefusal, password_mark};
+use kepler_records::second_factor::{CodeRefusal, password_flag};
 use kepler_types::access::{MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, PasswordHash};
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
@@ -29,7 +29,7 @@ const BLANK: PasswordHash = PasswordHash {
     hash: [0; 32],
 };
 
-const _: () = assert!(!password_mark::is_on(BLANK));
+const _: () = assert!(!password_flag::is_on(BLANK));
 
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
@@ -149,9 +149,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_marked_hash_matches_no_password_for_a_release_that_keeps_the_mark() {
+    async fn a_marked_hash_matches_no_password_for_a_release_that_keeps_the_flag() {
         let passwords = Passwords::default();
-        let marked = password_mark::add(passwords.hash("correct horse").await.unwrap());
+        let marked = password_flag::add(passwords.hash("correct horse").await.unwrap());
         assert_ne!(passwords.argon2("correct horse", marked).await.unwrap(), marked.hash);
     }
 

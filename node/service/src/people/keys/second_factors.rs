@@ -8,7 +8,7 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::second_factor::{
     CodeAttempt, CodeEvidence, CodeRefusal, FactorRemoval, RECOVERY_CODES, RecoveryHash, SecondFactor,
-    SecondFactorRecord, Seed, password_mark, recovery_code, spend_code,
+    SecondFactorRecord, Seed, password_flag, recovery_code, spend_code,
 };
 use kepler_types::access::{KeyId, User, UserName};
 use kepler_types::record::StoredRecord;
@@ -159,11 +159,11 @@ impl SecondFactors {
         let create = move |stored: Option<SecondFactorRecord>| stored.or_else(|| Some(record.clone()));
         self.procedures.change(user.id.clone(), create).await?;
         let id = user.id.clone();
-        let mark = move |user: User| {
-            let password = user.password.map(password_mark::add);
+        let add_flag = move |user: User| {
+            let password = user.password.map(password_flag::add);
             (user.id == id).then_some(User { password, welcome: None, ..user })
         };
-        self.users.update_user(&user.name, mark).await.map(drop)
+        self.users.update_user(&user.name, add_flag).await.map(drop)
     }
 
     pub(crate) async fn open_seed(&self, factor: &SecondFactor) -> Result<Seed, ReadError> {
@@ -188,7 +188,7 @@ impl SecondFactors {
         match stored {
             Some(stored) => self.check_code(&user.name, stored, otp, is_alone).await,
             // The record was discarded, or an earlier release restored the user without it.
-            None if user.password.is_some_and(password_mark::is_on) => Err(SecondFactorError::Lost.into()),
+            None if user.password.is_some_and(password_flag::is_on) => Err(SecondFactorError::Lost.into()),
             None => Ok(()),
         }
     }

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
 use kepler_records::attempts::Budget;
-use kepler_records::second_factor::{SecondFactorRecord, password_mark};
+use kepler_records::second_factor::{SecondFactorRecord, password_flag};
 use kepler_types::access::{
     CallerId, KeyId, MAX_NAME_CHARS, MAX_PASSWORD_CHARS, MIN_PASSWORD_CHARS, Owner, PasswordHash, User,
     UserName,
@@ -111,7 +111,7 @@ impl Sessions {
     ) -> Result<(), PasswordError> {
         let old = self.users.verify_on_device(device, name, &change.current).await?.password;
         check_length(&change.new)?;
-        let new = self.hash_new(&change.new, old.is_some_and(password_mark::is_on)).await?;
+        let new = self.hash_new(&change.new, old.is_some_and(password_flag::is_on)).await?;
         let kept = change.sign_out_others.then(|| device.clone());
         let user =
             self.users.update_user(name, move |user| user.with_password(old, new, kept.clone())).await?;
@@ -154,7 +154,7 @@ impl Sessions {
 
     async fn hash_new(&self, password: &str, is_marked: bool) -> Result<PasswordHash, WriteError> {
         let hash = self.passwords.hash(password).await?;
-        Ok(if is_marked { password_mark::add(hash) } else { hash })
+        Ok(if is_marked { password_flag::add(hash) } else { hash })
     }
 }
 

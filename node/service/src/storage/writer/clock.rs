@@ -5,25 +5,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kepler_base::clock::wall_clock;
 use kepler_types::time::UnixMillis;
 
-/// The wall clock, which counts milliseconds. A write in the millisecond of a mark, but after it, gets the next one. So a
+/// The wall clock, which counts milliseconds. A write in the millisecond of a cutoff, but after it, gets the next one. So a
 /// restore's own writes are never part of the state that undoes it.
 #[derive(Default)]
 pub(super) struct Clock {
-    marked: AtomicU64,
+    last_cutoff: AtomicU64,
 }
 
 impl Clock {
     /// The present time, which no later write gets.
-    pub fn mark(&self) -> UnixMillis {
+    pub fn cutoff(&self) -> UnixMillis {
         let now = wall_clock();
-        self.marked.store(now.0, Ordering::SeqCst);
+        self.last_cutoff.store(now.0, Ordering::SeqCst);
         now
     }
 
     /// The time for a write.
     pub fn now(&self) -> UnixMillis {
         let now = wall_clock().0;
-        UnixMillis(now + u64::from(now == self.marked.load(Ordering::SeqCst)))
+        UnixMillis(now + u64::from(now == self.last_cutoff.load(Ordering::SeqCst)))
     }
 }
 
@@ -32,10 +32,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_after_a_mark_is_later_than_the_mark() {
+    fn a_write_after_a_cutoff_is_later_than_the_cutoff() {
         let clock = Clock::default();
         for _ in 0..1_000 {
-            assert!(clock.mark() < clock.now());
+            assert!(clock.cutoff() < clock.now());
         }
     }
 }

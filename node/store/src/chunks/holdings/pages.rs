@@ -207,7 +207,7 @@ impl PageReader<'_> {
     }
 }
 
-/// What the row of a chunk says, and its marks; nothing of its references yet.
+/// What the row of a chunk says, and its grace times; nothing of its references yet.
 fn holding(chunk: ChunkId, row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
     let since = |column: usize| -> rusqlite::Result<Option<Duration>> {
         let at: Option<i64> = row.get(column)?;

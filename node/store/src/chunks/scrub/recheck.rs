@@ -37,7 +37,7 @@ enum RetryOutcome {
 }
 
 impl Scrubber {
-    /// Tries the next failed pieces after `after`. An intact one loses its mark, or is copied back from the quarantine.
+    /// Tries the next failed pieces after `after`. An intact one loses its flag, or is copied back from the quarantine.
     pub async fn recheck(&self, after: Option<ChunkId>) -> Result<RecheckReport, WriteError> {
         let this = self.clone();
         let after = after.map_or_else(String::new, |id| id.to_string());

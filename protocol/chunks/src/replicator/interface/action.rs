@@ -127,7 +127,7 @@ pub enum Action {
         /// The last chunk of the previous page; `None` for the first page.
         after: Option<ChunkId>,
     },
-    /// Store these marks durably.
+    /// Store these grace times durably.
     Note(Note),
     Ask {
         id: ActionId,

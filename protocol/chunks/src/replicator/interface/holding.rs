@@ -1,4 +1,4 @@
-//! The local inventory as the executor reports it, the marks that the replicator stores, and the Merkle tree for
+//! The local inventory as the executor reports it, the grace times that the replicator stores, and the Merkle tree for
 //! anti-entropy. A comparison costs in proportion to the difference.
 //!
 //! Two nodes compare the chunks that both own. Each sums its chunks by key prefix, in a tree of fan-out 16 and [`MAX_DEPTH`]
@@ -79,12 +79,12 @@ pub enum Need {
     Nothing,
 }
 
-/// The mark of a surplus copy.
+/// The grace period of a surplus copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surplus {
-    /// The chunk's owners when the mark was set.
+    /// The chunk's owners when it began.
     pub owners: Vec<NodeId>,
-    /// The running time since the mark was set.
+    /// The running time since it began.
     pub held_for: Duration,
 }
 
@@ -97,7 +97,7 @@ pub struct Page {
     pub more: bool,
 }
 
-/// Marks that the store writes in one transaction, before it reads the next page.
+/// Grace times that the store writes in one transaction, before it reads the next page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Note {
     /// Copies that this node does not own, with their owners. The handoff grace period starts, or restarts.
@@ -106,7 +106,7 @@ pub struct Note {
     pub wanted: Vec<ChunkId>,
     /// Chunks whose references have all ended. The grace period of garbage collection starts.
     pub unreferenced: Vec<ChunkId>,
-    /// Chunks that are referenced again. Any transaction that records a reference also clears the mark.
+    /// Chunks that are referenced again. Any transaction that records a reference also ends the grace period.
     pub referenced: Vec<ChunkId>,
     /// Chunks that enter the [sums](super::sums). One that has changed since the pass began stays pending, and so do
     /// several pieces of one chunk.

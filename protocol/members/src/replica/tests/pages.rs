@@ -7,7 +7,7 @@ use kepler_types::time::UnixMillis;
 use super::world::World;
 
 fn conditional_write(name: &str) -> Command {
-    Command::Mark {
+    Command::WriteMarker {
         name: name.parse().unwrap(),
         attributes: Default::default(),
         precondition: Precondition::Absent,

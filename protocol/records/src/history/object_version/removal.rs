@@ -1,7 +1,7 @@
-//! Deletes S3 versions, in three steps: [`find`] the versions, [`mark`] each as removed, and [`repair`] the name.
+//! Deletes S3 versions, in three steps: [`find`] the versions, mark each as removed ([`mark_removed`]), and [`repair`] the name.
 //!
-//! The marks are separate procedures, so that a request for many versions can run them concurrently. If a deletion stops after
-//! a mark, its retry or the sweep makes the repair.
+//! The removals are separate procedures, so that a request for many versions can run them concurrently. If a deletion stops after
+//! a removal, its retry or the sweep makes the repair.
 
 use kepler_catalog::command::Precondition;
 use kepler_types::attributes::{self, Attributes};
@@ -25,14 +25,16 @@ pub fn find(name: Name, versioning: Versioning, ids: Vec<VersionId>) -> Procedur
             let mut attributes = Attributes::default();
             Label::write(Some(&marker.label()), &mut attributes)
                 .map_err(|_| TooLarge(attributes::MAX_BYTES))?;
-            calls.conditionally(Call::Mark { name, attributes, precondition: Precondition::Absent }).await?;
+            calls
+                .conditionally(Call::WriteMarker { name, attributes, precondition: Precondition::Absent })
+                .await?;
         }
         Ok(ids.iter().map(|id| chain.find(*id).cloned()).collect())
     })
 }
 
 /// Marks a version as removed, unless it is locked. `bypass` overrides a retention in governance mode.
-pub fn mark(name: Name, entry: &Entry, bypass: bool) -> Procedure<()> {
+pub fn mark_removed(name: Name, entry: &Entry, bypass: bool) -> Procedure<()> {
     object_lock::edit(
         VersionKey { name, identity: entry.identity },
         entry.protection,
@@ -41,7 +43,7 @@ pub fn mark(name: Name, entry: &Entry, bypass: bool) -> Procedure<()> {
 }
 
 /// Writes until reads return the latest version. The name is read again after each write, so of several concurrent deletions
-/// the last one sees the marks of all.
+/// the last one sees all the removals.
 pub fn repair(name: Name, versioning: Versioning) -> Procedure<()> {
     Procedure::new(async move |calls| {
         let mut lost = 0;

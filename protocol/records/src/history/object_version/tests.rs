@@ -115,11 +115,11 @@ impl History {
 
     /// What the service does to delete a version.
     fn remove(&mut self, id: VersionId) {
-        self.mark(id);
+        self.mark_removed(id);
         self.repair();
     }
 
-    fn mark(&mut self, id: VersionId) {
+    fn mark_removed(&mut self, id: VersionId) {
         let chain = self.chain();
         if let Some(marker) = chain.implied_marker().filter(|marker| marker.id != id) {
             self.write(false, Some(marker.label()));
@@ -143,7 +143,7 @@ impl History {
         panic!("the repairs do not end");
     }
 
-    /// Ends some ordinary history, and forgets the marks that no past version needs.
+    /// Ends some ordinary history, and forgets the removal flags that no past version needs.
     fn sweep(&mut self, mut ends: impl FnMut() -> bool) {
         let (chain, live): (_, Vec<Dot>) = (self.chain(), self.live().map(|write| write.dot).collect());
         self.writes.retain(|write| live.contains(&write.dot) || chain.keeps(write.dot) || !ends());
@@ -178,7 +178,7 @@ fn any_series_of_calls_gives_the_versions_that_s3_would() {
                     model.insert(0, (id, has_content));
                 }
                 4..7 if !model.is_empty() => {
-                    history.mark(model.remove(rng.usize(..model.len())).0);
+                    history.mark_removed(model.remove(rng.usize(..model.len())).0);
                     history.check_part(&mut rng);
                     // The node may die here, and the sweep run before the repair.
                     history.sweep(|| rng.u8(..4) == 0);

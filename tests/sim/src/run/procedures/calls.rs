@@ -118,7 +118,9 @@ impl<P: Process> Run<P> {
                 self.procedures.ended.extend(&dots);
                 Ask::End { name: name_of(0), dots, fate }
             }
-            Call::Mark { name, attributes, precondition } => Ask::Mark { name, attributes, precondition },
+            Call::WriteMarker { name, attributes, precondition } => {
+                Ask::WriteMarker { name, attributes, precondition }
+            }
             Call::Reinstate(name, entry, precondition) => {
                 let mut attributes = Attributes::default();
                 Label::write(Some(&entry.label()), &mut attributes).expect("a label is small");
@@ -259,7 +261,7 @@ impl<P: Process> Run<P> {
             Some(Answer::Written(version)) => {
                 self.procedures.folders.note_acknowledged(&version, self.world.now());
                 return Ok(match call {
-                    Call::Put { .. } | Call::Mark { .. } => Reply::Stored(version.dot),
+                    Call::Put { .. } | Call::WriteMarker { .. } => Reply::Stored(version.dot),
                     Call::Compose(_) | Call::Move { .. } => Reply::Written(Box::new(receipt(version))),
                     _ => Reply::Done,
                 });

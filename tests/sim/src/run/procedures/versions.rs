@@ -75,7 +75,7 @@ impl<P: Process> Run<P> {
                         format!("{name} lacks its version {dot}"),
                     );
                 };
-                run.drive(host, removal::mark(name.clone(), &entry, false), move |run, marked| {
+                run.drive(host, removal::mark_removed(name.clone(), &entry, false), move |run, marked| {
                     run.drive(host, removal::repair(name.clone(), VERSIONING), move |run, repaired| {
                         if marked.is_ok() && repaired.is_ok() {
                             run.procedures.succeeded += 1;

@@ -5,7 +5,7 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_records::attempts::Budget;
 use kepler_records::keys::TypedPassword;
-use kepler_records::second_factor::password_mark;
+use kepler_records::second_factor::password_flag;
 use kepler_types::access::{KeyId, User, UserName};
 
 use super::Users;
@@ -57,7 +57,7 @@ impl Users {
         let mut user = None;
         let stored = async {
             user = lookup.await?;
-            Ok(user.as_ref().and_then(|user| user.password).map(password_mark::remove))
+            Ok(user.as_ref().and_then(|user| user.password).map(password_flag::remove))
         };
         let matches = self.passwords.check(budgets, self.store.now(), password, stored).await?;
         Ok(user.filter(|_| matches))

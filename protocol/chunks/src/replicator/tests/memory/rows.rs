@@ -1,4 +1,4 @@
-//! A test double of the chunk store's database, for tests and the simulator. It holds rows, references, grace marks and
+//! A test double of the chunk store's database, for tests and the simulator. It holds rows, references, grace times and
 //! promises in memory. Each method is one transaction that is durable when it returns.
 //!
 //! The caller manages the files. It unlinks a chunk that is marked gone, and then calls [`ChunkRows::forget`].
@@ -277,7 +277,7 @@ impl ChunkRows {
         Page { holdings, more }
     }
 
-    /// Carries out [`Action::Note`](super::Action::Note). Chunks that were quarantined or deleted meanwhile get no mark.
+    /// Carries out [`Action::Note`](super::Action::Note). Chunks that were quarantined or deleted meanwhile get no grace time.
     pub fn note(&mut self, now: Instant, note: Note) {
         let running = self.running(now);
         for (chunk, owners) in note.surplus {
@@ -383,7 +383,7 @@ impl ChunkRows {
         }
     }
 
-    fn mark(&mut self, chunk: &ChunkId) -> u64 {
+    fn mark_gone(&mut self, chunk: &ChunkId) -> u64 {
         let Some(row) = self.rows.get_mut(chunk) else { return 0 };
         row.gone = true;
         row.size
@@ -396,7 +396,7 @@ impl ChunkRows {
     pub fn release(&mut self, judge: &Judge<'_>, claim: &Claim) -> Result<u64, KeepReason> {
         let facts = self.facts(judge, &claim.chunk);
         rules::release(claim, &facts, judge.now, judge.breaker)?;
-        Ok(self.mark(&claim.chunk))
+        Ok(self.mark_gone(&claim.chunk))
     }
 
     /// The transaction of [`Action::Collect`](super::Action::Collect). Returns the chunks for the caller to unlink.
@@ -406,7 +406,7 @@ impl ChunkRows {
             let facts = self.facts(judge, chunk);
             let Judge { now, gc_grace, ready, breaker, .. } = *judge;
             if rules::collect(&facts, now, gc_grace, ready, breaker).is_ok() {
-                marked.push((*chunk, self.mark(chunk)));
+                marked.push((*chunk, self.mark_gone(chunk)));
             }
         }
         marked
@@ -420,7 +420,7 @@ impl ChunkRows {
             rules::discard(&self.facts(judge, piece), abandoned, judge.now, judge.breaker).is_ok()
         });
         for piece in &pieces {
-            self.mark(piece);
+            self.mark_gone(piece);
         }
         pieces
     }

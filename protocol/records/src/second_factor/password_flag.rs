@@ -1,7 +1,7 @@
 //! Marks the password of a user who has a [`SecondFactorRecord`](super::SecondFactorRecord).
 //!
-//! A marked password never signs in alone, also if the record is lost. The mark is the lowest bit of the memory cost, which is
-//! otherwise clear. Argon2 hashes its costs too, so no password matches unless the mark is removed first.
+//! A marked password never signs in alone, also if the record is lost. The flag is the lowest bit of the memory cost, which is
+//! otherwise clear. Argon2 hashes its costs too, so no password matches unless the flag is removed first.
 
 use kepler_types::access::PasswordHash;
 
