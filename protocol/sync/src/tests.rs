@@ -15,10 +15,11 @@ mod young_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kepler_testkit::effort::{find_seed, seeds, with_seeds};
+use kepler_testkit::effort::{find_seed, seeds, sweep, with_seeds};
 use kepler_types::chunk::ChunkId;
 
-use self::world::Scenario::{ManyWriters, OneWriter, RestoredClients, RestoredStore};
+use self::world::Episode;
+use self::world::Scenario::{self, ManyWriters, OneWriter, RestoredClients, RestoredStore};
 use crate::planted::{Bug, PLANTED};
 use crate::*;
 
@@ -84,60 +85,75 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
     }
 }
 
+const SCENARIOS: [Scenario; 4] = [OneWriter, ManyWriters, RestoredStore, RestoredClients];
+
 #[test]
 fn the_invariants_hold_in_the_simulation() {
-    let scenarios = [OneWriter, ManyWriters, RestoredStore, RestoredClients];
-    for (scenario, seed) in with_seeds(scenarios, seeds(250, 25)) {
-        assert_eq!(world::run(scenario, seed), Ok(()), "seed {seed}, {scenario:?}");
+    for (scenario, seed) in with_seeds(SCENARIOS, seeds(250, 25)) {
+        assert_eq!(world::run(scenario, None, seed), Ok(()), "seed {seed}, {scenario:?}");
     }
 }
 
 #[test]
+fn the_invariants_hold_in_each_episode_of_the_simulation() {
+    let table = SCENARIOS.into_iter().flat_map(|scenario| Episode::ALL.map(|episode| (scenario, episode)));
+    sweep(table, &seeds(50, 2), |(scenario, episode), seed| {
+        assert_eq!(
+            world::run(scenario, Some(episode), seed),
+            Ok(()),
+            "seed {seed}, {scenario:?}, {episode:?}"
+        );
+        true
+    });
+}
+
+#[test]
 fn the_simulation_finds_each_planted_bug() {
+    use Episode::*;
     use world::Violation::{
         Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
         RemovedByRestore, Resurrected, SharingChanged, StuckAtQuota,
     };
-    for (bug, scenario, known, violation) in [
-        (Bug::Unconditional, ManyWriters, 29, Lost),
-        (Bug::DeleteWins, ManyWriters, 5, Lost),
-        (Bug::AbsenceIsDeletion, RestoredStore, 7, RemovedByRestore),
-        (Bug::TrustsReceipt, RestoredStore, 26, RemovedByRestore),
-        (Bug::ForgetsSent, OneWriter, 66, Conflict),
-        (Bug::ForgetsFetched, OneWriter, 119, Conflict),
-        (Bug::KeepsSent, OneWriter, 965, Resurrected),
-        (Bug::ForgetsBase, OneWriter, 12, Resurrected),
-        (Bug::SendsOpenFiles, ManyWriters, 1, HalfWritten),
-        (Bug::SkipsFlush, OneWriter, 0, Lost),
-        (Bug::TrustsCopiedState, RestoredClients, 7, RemovedByRestore),
-        (Bug::DropsLateWrites, ManyWriters, 1, Lost),
-        (Bug::KeepsOnlyHeldFiles, RestoredStore, 2, Lost),
-        (Bug::EntersNestedFolder, ManyWriters, 12, Lost),
-        (Bug::OneLane, RestoredClients, 79, HeldUp),
-        (Bug::QuestionHoldsAll, OneWriter, 28, HeldUp),
-        (Bug::MoveHoldsSaves, ManyWriters, 39, HeldUp),
-        (Bug::IgnoresMoves, RestoredClients, 16, LeftBehind),
-        (Bug::LeavesSavesBehind, RestoredClients, 16, LeftBehind),
-        (Bug::IgnoresFolderIds, OneWriter, 9, NotMovedWhole),
-        (Bug::SplitsFailedMove, ManyWriters, 13, SharingChanged),
-        (Bug::EndsSharing, OneWriter, 24, SharingChanged),
-        (Bug::FillsReplacedFolder, OneWriter, 42, SharingChanged),
-        (Bug::StoresOwnFolders, OneWriter, 48, Resurrected),
-        (Bug::DeletesMakeNoRoom, OneWriter, 80, StuckAtQuota),
-        (Bug::ReleasesPredecessor, OneWriter, 31, DeletedEarly),
-        (Bug::DeletesBeforeSuccessor, RestoredStore, 21, DeletedEarly),
-        (Bug::DeletesBeforeDownloads, OneWriter, 1, DeletedEarly),
-        (Bug::FailureHoldsDeletes, OneWriter, 25, HeldUp),
-        (Bug::MergesNamesake, OneWriter, 12, SharingChanged),
-        (Bug::SkipsUnsentFiles, RestoredClients, 60, FalselyUpToDate),
+    for (bug, scenario, episode, known, violation) in [
+        (Bug::Unconditional, ManyWriters, None, 29, Lost),
+        (Bug::DeleteWins, ManyWriters, None, 5, Lost),
+        (Bug::AbsenceIsDeletion, RestoredStore, None, 7, RemovedByRestore),
+        (Bug::TrustsReceipt, RestoredStore, None, 26, RemovedByRestore),
+        (Bug::ForgetsSent, OneWriter, None, 66, Conflict),
+        (Bug::ForgetsFetched, OneWriter, None, 119, Conflict),
+        (Bug::KeepsSent, OneWriter, None, 965, Resurrected),
+        (Bug::ForgetsBase, OneWriter, None, 12, Resurrected),
+        (Bug::SendsOpenFiles, ManyWriters, None, 1, HalfWritten),
+        (Bug::SkipsFlush, OneWriter, None, 0, Lost),
+        (Bug::TrustsCopiedState, RestoredClients, None, 7, RemovedByRestore),
+        (Bug::DropsLateWrites, ManyWriters, None, 1, Lost),
+        (Bug::KeepsOnlyHeldFiles, RestoredStore, Some(KeepAfterAccident), 0, Lost),
+        (Bug::EntersNestedFolder, ManyWriters, Some(RenameAroundNestedFolder), 0, Lost),
+        (Bug::OneLane, RestoredClients, Some(SaveBesideStalledWork), 0, HeldUp),
+        (Bug::QuestionHoldsAll, OneWriter, Some(SaveBesideStalledWork), 0, HeldUp),
+        (Bug::MoveHoldsSaves, ManyWriters, Some(SaveBesideStalledWork), 0, HeldUp),
+        (Bug::IgnoresMoves, RestoredClients, Some(SaveDuringMove), 0, LeftBehind),
+        (Bug::LeavesSavesBehind, RestoredClients, Some(SaveDuringMove), 0, LeftBehind),
+        (Bug::IgnoresFolderIds, OneWriter, Some(ReuseNameOfRenamedFolder), 0, NotMovedWhole),
+        (Bug::SplitsFailedMove, ManyWriters, Some(DragSharedFolder), 0, SharingChanged),
+        (Bug::EndsSharing, OneWriter, Some(RemoveOrReplaceSharedFolder), 2, SharingChanged),
+        (Bug::FillsReplacedFolder, OneWriter, Some(RemoveOrReplaceSharedFolder), 10, SharingChanged),
+        (Bug::StoresOwnFolders, OneWriter, Some(DeleteFolderDuringDownload), 0, Resurrected),
+        (Bug::DeletesMakeNoRoom, OneWriter, Some(TidyAtFullQuota), 1, StuckAtQuota),
+        (Bug::ReleasesPredecessor, OneWriter, Some(TidyAtFullQuota), 0, DeletedEarly),
+        (Bug::DeletesBeforeSuccessor, RestoredStore, Some(MoveWhereNothingIsStored), 0, DeletedEarly),
+        (Bug::DeletesBeforeDownloads, OneWriter, Some(LeaveDuringRound), 0, DeletedEarly),
+        (Bug::FailureHoldsDeletes, OneWriter, Some(LeaveDuringRound), 1, HeldUp),
+        (Bug::MergesNamesake, OneWriter, Some(SetUpBesideSharedFolder), 0, SharingChanged),
+        (Bug::SkipsUnsentFiles, RestoredClients, Some(MoveWhereNothingIsStored), 0, FalselyUpToDate),
     ] {
         PLANTED.set(Some(bug));
         let seed = find_seed(bug, known, 5_000, |seed| {
-            let is_found = world::run(scenario, seed) == Err(violation);
+            let is_found = world::run(scenario, episode, seed) == Err(violation);
             is_found.then(|| format!("{violation:?}"))
         });
         PLANTED.set(None);
-        assert_eq!(world::run(scenario, seed), Ok(()), "seed {seed} fails without {bug:?} too");
+        assert_eq!(world::run(scenario, episode, seed), Ok(()), "seed {seed} fails without {bug:?} too");
     }
 }
 

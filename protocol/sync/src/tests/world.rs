@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+pub use self::episodes::Episode;
 use super::client::Client;
 use super::disk::Disk;
 use super::file;
@@ -83,7 +84,8 @@ struct World {
     has_expired: bool,
 }
 
-pub fn run(scenario: Scenario, seed: u64) -> Result<(), Violation> {
+/// Runs random steps, and then the episode.
+pub fn run(scenario: Scenario, episode: Option<Episode>, seed: u64) -> Result<(), Violation> {
     let mut world = World {
         rng: Rng::with_seed(seed),
         now: Duration::ZERO,
@@ -109,7 +111,7 @@ pub fn run(scenario: Scenario, seed: u64) -> Result<(), Violation> {
     world.settle(3, world.answer())?;
     world.check_contents()?;
     world.delete_during_long_absence()?;
-    world.play_episode()
+    episode.map_or(Ok(()), |episode| world.play(episode))
 }
 
 fn ensure(holds: bool, violation: Violation) -> Result<(), Violation> {

@@ -5,25 +5,60 @@ use std::collections::BTreeMap;
 use super::{Answer, Client, Content, Store, Violation, World, check_status, ensure};
 use kepler_types::chunk::{ChunkId, Codec};
 
+#[derive(Clone, Copy, Debug)]
+pub enum Episode {
+    KeepAfterAccident,
+    RenameAroundNestedFolder,
+    SaveBesideStalledWork,
+    SaveDuringMove,
+    ReplaceImpliedFolder,
+    MoveWhereNothingIsStored,
+    RenameSharedFolder,
+    ReuseNameOfRenamedFolder,
+    DeleteFolderDuringDownload,
+    LeaveDuringRound,
+    DragSharedFolder,
+    SetUpBesideSharedFolder,
+    RemoveOrReplaceSharedFolder,
+    TidyAtFullQuota,
+}
+
+impl Episode {
+    pub const ALL: [Self; 14] = [
+        Self::KeepAfterAccident,
+        Self::RenameAroundNestedFolder,
+        Self::SaveBesideStalledWork,
+        Self::SaveDuringMove,
+        Self::ReplaceImpliedFolder,
+        Self::MoveWhereNothingIsStored,
+        Self::RenameSharedFolder,
+        Self::ReuseNameOfRenamedFolder,
+        Self::DeleteFolderDuringDownload,
+        Self::LeaveDuringRound,
+        Self::DragSharedFolder,
+        Self::SetUpBesideSharedFolder,
+        Self::RemoveOrReplaceSharedFolder,
+        Self::TidyAtFullQuota,
+    ];
+}
+
 impl World {
-    /// They need many files, so only some seeds have one.
-    pub(super) fn play_episode(&mut self) -> Result<(), Violation> {
-        match self.rng.u32(..16) {
-            0 => self.keep_after_accident(),
-            1 => self.rename_around_nested_folder(),
-            2 => self.save_beside_stalled_work(),
-            3..6 => self.save_during_move(),
-            6 => self.replace_implied_folder(),
-            7..9 => self.move_where_nothing_is_stored(),
-            9 => self.rename_shared_folder(),
-            10 => self.reuse_name_of_renamed_folder(),
-            11 => self.delete_folder_during_download(),
-            12 => self.leave_during_round(),
-            13 => self.drag_shared_folder(),
-            14 if self.rng.u32(..3) == 0 => self.set_up_beside_shared_folder(),
-            14 => self.remove_or_replace_shared_folder(),
-            15 => self.tidy_at_full_quota(),
-            _ => Ok(()),
+    pub(super) fn play(&mut self, episode: Episode) -> Result<(), Violation> {
+        match episode {
+            Episode::KeepAfterAccident => self.keep_after_accident(),
+            Episode::RenameAroundNestedFolder => self.rename_around_nested_folder(),
+            Episode::SaveBesideStalledWork => self.save_beside_stalled_work(),
+            Episode::SaveDuringMove => self.save_during_move(),
+            Episode::ReplaceImpliedFolder => self.replace_implied_folder(),
+            Episode::MoveWhereNothingIsStored => self.move_where_nothing_is_stored(),
+            Episode::RenameSharedFolder => self.rename_shared_folder(),
+            Episode::ReuseNameOfRenamedFolder => self.reuse_name_of_renamed_folder(),
+            Episode::DeleteFolderDuringDownload => self.delete_folder_during_download(),
+            Episode::LeaveDuringRound => self.leave_during_round(),
+            Episode::DragSharedFolder => self.drag_shared_folder(),
+            Episode::SetUpBesideSharedFolder => self.set_up_beside_shared_folder(),
+            Episode::RemoveOrReplaceSharedFolder => self.remove_or_replace_shared_folder(),
+            Episode::TidyAtFullQuota => self.tidy_at_full_quota(),
         }
     }
 
