@@ -51,6 +51,11 @@ impl Marker {
         marker.map(Some).ok_or_else(damaged)
     }
 
+    /// Why this release must not touch the disk, if that is so.
+    pub fn refusal(&self) -> Option<&'static str> {
+        (self.format > FORMAT).then_some("a newer release has written it: upgrade this node")
+    }
+
     fn write(&self, layout: &Layout) -> io::Result<()> {
         replace_file(&layout.marker(), 0o600, format!("{}\n", serde_json::to_string(self)?).as_bytes())
     }
@@ -102,10 +107,8 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<ProbeOutcome> {
         return Ok(FolderState::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
     let Some(marker) = Marker::read(layout)? else { return Ok(unmarked(layout)?.into()) };
-    if marker.format > FORMAT {
-        return Ok(
-            FolderState::Foreign("a newer release has written it: upgrade this node".to_owned()).into()
-        );
+    if let Some(why) = marker.refusal() {
+        return Ok(FolderState::Foreign(why.to_owned()).into());
     }
     let known = owner.disks.get(&marker.disk).copied();
     let is_other_cluster =

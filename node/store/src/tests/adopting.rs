@@ -59,6 +59,10 @@ async fn an_adopted_disk_is_read_and_keeps_its_files_until_the_operator_removes_
     let store = open_as(dir, "new", "ours").await;
     assert_eq!(store.disks().status().await.unwrap()[1].state, DiskState::Refused);
     store.chunks().put(twice.clone(), &[dot(1)]).await.unwrap();
+    let marker = fs::read_to_string(disk.marker()).unwrap();
+    fs::write(disk.marker(), marker.replace(r#""format":1"#, r#""format":2"#)).unwrap();
+    assert!(adopt(&store, dir).await.unwrap_err().to_string().contains("newer release"));
+    fs::write(disk.marker(), marker).unwrap();
     adopt(&store, dir).await.unwrap();
     while store.disks().work().await.unwrap().has_more {}
     let status = store.disks().status().await.unwrap().remove(1);

@@ -69,7 +69,10 @@ pub(super) fn adopt(
         return refused("a node or an export is running on it");
     }
     let (owner, theirs) = match Marker::read(layout).map_err(DiskError::when("read", &layout.marker()))? {
-        Some(marker) => (Some(marker.node), marker.cluster),
+        Some(marker) => match marker.refusal() {
+            Some(why) => return refused(why),
+            None => (Some(marker.node), marker.cluster),
+        },
         None if layout.is_data_dir().map_err(DiskError::when("read", &layout.root))? => {
             (None, cluster_of(layout)?)
         }
