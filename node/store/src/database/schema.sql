@@ -186,7 +186,7 @@ CREATE TABLE sealed_packs (
     is_damaged INTEGER NOT NULL,
     chunks INTEGER NOT NULL DEFAULT 0, -- Derived: the chunks in use.
     bytes INTEGER NOT NULL DEFAULT 0, -- Derived: their bytes.
-    due_at INTEGER -- In seconds: when it is rewritten without the others. At once if they are half of it, or else in 30 days.
+    due_at INTEGER -- In seconds: when it is rewritten without the others. At once if they are half of it, or else in a day.
 );
 CREATE UNIQUE INDEX sealed_by_name ON sealed_packs (name, disk);
 CREATE INDEX sealed_by_disk ON sealed_packs (disk);

@@ -217,7 +217,7 @@ async fn deleted_chunks_leave_their_pack_and_then_its_mirrors() {
     let before = node.packs("data");
     node.keep_only(15).await;
     assert_eq!(node.packs("data"), before);
-    let age = |db: &Connection| Ok(db.execute("UPDATE sealed_packs SET due_at = due_at - 30 * 86400", [])?);
+    let age = |db: &Connection| Ok(db.execute("UPDATE sealed_packs SET due_at = due_at - 86400", [])?);
     node.store.database().execute(age).await.unwrap();
     node.settle().await;
     assert_ne!(node.packs("data"), before);

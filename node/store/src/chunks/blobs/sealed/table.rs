@@ -67,7 +67,7 @@ fn change_counts(db: &Connection, number: i64, sql: &str, params: impl Params) -
     count_on_disk(db, DiskId(disk), chunks - old_chunks, bytes - old_bytes)?;
     let schedule = "UPDATE sealed_packs SET due_at = CASE
              WHEN bytes * 2 <= total THEN 0
-             WHEN bytes < total THEN coalesce(due_at, unixepoch() + 30 * 86400)
+             WHEN bytes < total THEN coalesce(due_at, unixepoch() + 86400)
          END WHERE number = ?1";
     db.prepare_cached(schedule)?.execute([number]).map(drop)
 }
