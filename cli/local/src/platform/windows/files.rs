@@ -75,8 +75,18 @@ pub const fn has_extended_attributes(_: &File) -> bool {
     false
 }
 
-pub const fn copy_extended_attributes(_: &File, _: &File) -> io::Result<bool> {
-    Ok(false)
+/// Copies only the access list. It is left out if this user or this file system cannot set it.
+pub fn copy_extended_attributes(from: &File, to: &File) -> io::Result<bool> {
+    const ERROR_INVALID_FUNCTION: i32 = 1;
+    const ERROR_ACCESS_DENIED: i32 = 5;
+    const ERROR_NOT_SUPPORTED: i32 = 50;
+    match super::kernel::copy_access_list(from, to) {
+        Ok(()) => Ok(true),
+        Err(error) => match error.raw_os_error() {
+            Some(ERROR_INVALID_FUNCTION | ERROR_ACCESS_DENIED | ERROR_NOT_SUPPORTED) => Ok(false),
+            _ => Err(error),
+        },
+    }
 }
 
 pub const fn take_group(_: &File, _: &Metadata) -> io::Result<bool> {
