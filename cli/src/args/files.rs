@@ -131,7 +131,7 @@ pub struct Find {
     /// Only files below this size.
     #[arg(long, value_name = "SIZE")]
     pub smaller: Option<ByteSize>,
-    /// Only files written since then: 2d ago, say, or 2026-03-01 (UTC).
+    /// Only files written since this local time ("2h ago", yesterday, 2026-03-01).
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub newer: Option<SystemTime>,
 }
@@ -153,5 +153,5 @@ impl FromStr for Most {
 }
 
 fn parse_time(text: &str) -> Result<SystemTime, typed::InvalidTime> {
-    typed::time(text, SystemTime::now())
+    typed::time_in(text, SystemTime::now(), &jiff::tz::TimeZone::system())
 }

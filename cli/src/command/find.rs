@@ -69,7 +69,7 @@ mod tests {
         assert!(found(&["photos"]) && found(&["--name", "*.jpg"]) && !found(&["--name", "photos*"]));
         assert!(found(&["--larger", "1MB"]) && !found(&["--larger", "2MB"]));
         assert!(found(&["--smaller", "2MiB"]) && !found(&["--smaller", "2000000"]));
-        assert!(found(&["--newer", "2026-03-01"]) && !found(&["--newer", "2026-03-01T12:00:00Z"]));
+        assert!(found(&["--newer", "2026-02-28"]) && !found(&["--newer", "2026-03-01T12:00:00Z"]));
         assert!(found(&["--newer", "1000y"]));
         assert!(Args::try_parse_from(["kepler", "find", "--newer", "soon"]).is_err());
     }

@@ -127,6 +127,9 @@ true | kepler put --quiet - anna/dump --allow-empty
 is_stored anna/dump ''
 ok 'an empty pipe replaces no content'
 
+[ -n "$(TZ=EAST-12 kepler find anna --name dump --newer "$(TZ=EAST-12 date --date '1 hour ago' '+%F %R')")" ]
+ok 'find takes a date for local time'
+
 names_in() { find "$1" -mindepth 1 -printf '%f\n' | LC_ALL=C sort | xargs; }
 
 mkdir notes
