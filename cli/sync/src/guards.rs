@@ -70,9 +70,8 @@ pub async fn check_losses(
     options: &mut Options,
 ) -> Result<Clearance> {
     // With --at, the survey finds a gap in history before anything is changed.
-    let checks_deletions = sync.delete && (!sync.force || sync.max_delete.is_some() || sync.at.is_some());
-    let checks_emptying = trees.push && !sync.force;
-    if !checks_deletions && !checks_emptying {
+    let needs_survey = sync.delete && (sync.max_delete.is_some() || sync.at.is_some());
+    if sync.force && !needs_survey {
         return Ok(Clearance::default());
     }
     let bar = if sync.quiet { ProgressBar::hidden() } else { output.counter("files compared") };

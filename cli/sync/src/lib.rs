@@ -2,7 +2,7 @@
 //!
 //! Both sides are read in the same order ([`trees`]) and compared ([`merge`]). What differs is sent ([`push`]) or fetched
 //! ([`pull`]) while the reading goes on. [`guards`] stop losses that look like an accident. The [`journal`] shows which
-//! files have changed since a sync saw them, so that [`local_edits`] are not replaced. [`two_way`] changes both sides.
+//! files have changed since a sync saw them, so that [`local_edits`] and [`stored_edits`] are not replaced. [`two_way`] changes both sides.
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
@@ -28,6 +28,7 @@ mod push;
 mod refused_deletions;
 mod remote;
 mod rule_files;
+mod stored_edits;
 mod trees;
 mod two_way;
 mod unsent_files;
@@ -38,25 +39,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use futures::stream::LocalBoxStream;
+use futures::{Stream, StreamExt as _};
 use kepler_local::boundary::Boundary;
-use kepler_local::item::{Item, Kind};
 use kepler_local::links::make_folder;
 use kepler_local::platform::flush;
 use kepler_local::platform::folder::Folder;
-use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_requests::given::{in_folder, in_store, no_such};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, literal, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::TRANSFERS;
-use kepler_transfer::upload::{PAGED_UPLOADS, Pages};
 use serde::Serialize;
-use tokio::sync::Semaphore;
 
 use self::guards::Clearance;
-use self::held_deletes::HeldDeletes;
 use self::ignore_files::IgnoreFiles;
 use self::journal::Journal;
 use self::known_content::KnownContent;
@@ -65,16 +61,22 @@ use self::local_edits::LocalEdits;
 use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;
-use self::push::{Pass, Push};
+use self::push::Push;
+use self::push::passes::UploadPasses;
 use self::refused_deletions::RefusedDeletions;
+use self::stored_edits::StoredEdits;
 use self::trees::Trees;
 pub use self::two_way::control;
 use self::unsent_files::UnsentFiles;
 use crate::exclude::Filter;
 use crate::flags::Sync;
 
-/// Small files that have requests of their own at the same time. They wait for round trips, so more go at once than large ones.
-const SMALL_TRANSFERS: usize = 64;
+/// What the guards have let through.
+struct Work<'a> {
+    actions: LocalBoxStream<'a, Result<Action>>,
+    /// Whether `--delete` is in effect.
+    deletes: bool,
+}
 
 /// What was done with one item.
 #[derive(Debug, Serialize)]
@@ -182,6 +184,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         Some(plan) => futures::stream::iter(plan).map(Ok).boxed_local(),
         None => trees.actions(options).boxed_local(),
     };
+    let work = Work { actions, deletes };
     let verb = match (push, sync.dry_run) {
         (true, false) => "sent",
         (true, true) => "to be sent",
@@ -193,8 +196,8 @@ pub async fn run(client: &Client, output: &Output, sync: Sync, incomplete: &[Str
         false => Report::new(output, verb, sync.quiet, false).with_total(),
     };
     let synced = match push {
-        true => send(&trees, output, &sync, &journal, actions, may_have_damage, &mut report).await,
-        false => fetch(&trees, &sync, &journal, actions, deletes, &mut report).await,
+        true => send(&trees, output, &sync, &journal, work, may_have_damage, &mut report).await,
+        false => fetch(&trees, &sync, &journal, work, &mut report).await,
     };
     if !sync.quiet {
         warnings.print(output)?;
@@ -221,43 +224,29 @@ async fn send(
     output: &Output,
     sync: &Sync,
     journal: &Journal,
-    actions: impl Stream<Item = Result<Action>>,
+    work: Work<'_>,
     may_have_damage: bool,
     report: &mut Report<'_>,
 ) -> Result<()> {
     let client = &trees.client.limited(sync.transfer.bwlimit);
-    let mut push = Push {
+    let durability = sync.durability.into();
+    let push = Push {
         journal,
         known: KnownContent::new(client, trees.prefix),
-        held: HeldDeletes::default(),
-        force: sync.force,
+        edits: StoredEdits { client, journal, durability, force: sync.force },
         checksum: sync.checksum,
         may_have_damage,
         client,
         root: trees.local,
         is_mounted: trees.boundary.mounted_folder().is_some(),
         prefix: trees.prefix,
-        durability: sync.durability.into(),
+        durability,
         dry_run: sync.dry_run,
         bar: report.bar.clone(),
         warnings: trees.warnings,
         output: (!sync.quiet).then_some(output),
     };
-    let first_pass = if sync.delete && !sync.dry_run { Pass::Listing } else { Pass::Writes };
-    let mut sent = send_pass(&push, first_pass, actions, report).await;
-    for pass in [Pass::Moves, Pass::Writes] {
-        let postponed = push.held.take_postponed();
-        if sent.is_ok() && !postponed.is_empty() {
-            // The pass before may have moved the files that a copy would read.
-            push.known.forget();
-            sent = send_pass(&push, pass, futures::stream::iter(postponed).map(Ok), report).await;
-        }
-    }
-    if sent.is_ok() {
-        push.release_deletes().await;
-    }
-    let deleted = record(report, futures::stream::iter(push.held.take_outcomes()).map(Ok)).await;
-    sent.and(deleted)?;
+    UploadPasses::new(push, sync.force).run(work, report).await?;
     if report.has_changes() && !sync.dry_run {
         // The writes may have resolved conflicts and created others.
         trees.find_conflicts().await.context("check for conflicts")?;
@@ -265,30 +254,11 @@ async fn send(
     Ok(())
 }
 
-async fn send_pass(
-    push: &Push<'_>,
-    pass: Pass,
-    actions: impl Stream<Item = Result<Action>>,
-    report: &mut Report<'_>,
-) -> Result<()> {
-    let pages = Pages::start(push.client, push.durability, SMALL_TRANSFERS);
-    let large_files = Semaphore::new(TRANSFERS);
-    let changes = actions.map(|action| async {
-        let action = action?;
-        let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
-        let _large_file = if is_large { Some(large_files.acquire().await?) } else { None };
-        let turn = pages.turn().await;
-        Ok(Box::pin(push.act(action, pass, &turn)).await)
-    });
-    record(report, changes.buffer_unordered(PAGED_UPLOADS)).await
-}
-
 async fn fetch(
     trees: &Trees<'_>,
     sync: &Sync,
     journal: &Journal,
-    actions: impl Stream<Item = Result<Action>>,
-    deletes: bool,
+    work: Work<'_>,
     report: &mut Report<'_>,
 ) -> Result<()> {
     let local = trees.local;
@@ -299,16 +269,7 @@ async fn fetch(
     let edits = LocalEdits::new(&client, local, trees.prefix, journal, sync.force);
     let pull =
         Pull::new(&client, trees.prefix, open()?, &edits, sync.dry_run, report.bar.clone(), trees.warnings);
-    let actions = actions.and_then(|action| pull.spare_edit(action, deletes));
-    let act = |action: Result<_>| {
-        let begun = action.map(|action| pull.act(action));
-        async { Ok(begun?.await) }
-    };
-    let mut fetched = record(report, actions.map(act).buffer_unordered(TRANSFERS)).await;
-    if fetched.is_ok() {
-        let deferred = futures::stream::iter(pull.take_deferred()).map(Ok);
-        fetched = record(report, deferred.map(act).buffer_unordered(TRANSFERS)).await;
-    }
+    let fetched = pull.run(work, report).await;
     pull.finish(fetched.is_ok()).iter().for_each(|error| report.failed(error));
     fetched?;
     if !sync.dry_run {

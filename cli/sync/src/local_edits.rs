@@ -24,6 +24,8 @@ const MAX_PAGES: usize = 20;
 /// The most past versions that are compared chunk by chunk, in case the store has cut them otherwise.
 const MAX_COMPARISONS: usize = 16;
 
+const SAVED_MEANWHILE: &str = "the local file was changed during the download";
+
 const REMEDY: &str = "move it away to keep it, or add --force to discard it";
 
 pub struct LocalEdits<'a> {
@@ -32,7 +34,7 @@ pub struct LocalEdits<'a> {
     prefix: &'a str,
     pub journal: &'a Journal,
     /// Whether edits are replaced too.
-    force: bool,
+    pub force: bool,
     cids: LocalCids<'a>,
 }
 
@@ -51,7 +53,7 @@ impl ReplaceableFile {
             true => now.len() == self.found.len() && Time::of(&now) == Time::of(&self.found),
             false => files::revision(&now) == files::revision(&self.found),
         };
-        ensure!(is_same, "the local file was changed during the download: {REMEDY}");
+        ensure!(is_same, "{SAVED_MEANWHILE}: {REMEDY}");
         Ok(())
     }
 }
@@ -81,6 +83,15 @@ impl<'a> LocalEdits<'a> {
             );
         }
         Ok(Some(file))
+    }
+
+    /// Fails if a local file was saved since it was listed.
+    pub fn check_as_listed(&self, listed: &Item) -> Result<()> {
+        if !self.force && matches!(listed.kind, Kind::File { .. }) {
+            let (local, _) = self.look(&listed.path)?;
+            ensure!(local.kind == listed.kind && local.is_as_old_as(listed), "{SAVED_MEANWHILE}: {REMEDY}");
+        }
+        Ok(())
     }
 
     /// Notes that the local file has just been made equal to `stored`. If that fails, a later sync asks history.

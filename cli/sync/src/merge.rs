@@ -57,6 +57,7 @@ pub enum Reason {
     Partial,
     Unconfirmed,
     Emptied,
+    MayBeRenamed,
 }
 
 impl fmt::Display for Reason {
@@ -68,7 +69,8 @@ impl fmt::Display for Reason {
             Self::Newer => f.write_str("the target is newer"),
             Self::Partial => f.write_str("named like an unfinished download"),
             Self::Unconfirmed => f.write_str("not deleted, because it changed after the question"),
-            Self::Emptied => f.write_str("it is empty, and the stored file is not"),
+            Self::Emptied => f.write_str("it is empty, and the target's file is not"),
+            Self::MayBeRenamed => f.write_str("not deleted, because a file of its size could not be copied"),
         }
     }
 }

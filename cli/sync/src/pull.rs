@@ -10,12 +10,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::File;
+use std::future::ready;
 use std::io::ErrorKind;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
 use kepler_local::platform::folder::Folder;
@@ -25,16 +27,17 @@ use kepler_local::restore::restore;
 use kepler_local::tree_writer::{OpenFolders, PendingFolders};
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
-use kepler_terminal::report::ends_all;
+use kepler_terminal::report::{Report, ends_all, is_disk_full};
 use kepler_terminal::warnings::{Warning, Warnings};
-use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
 use kepler_transfer::download::{Options, Source};
 use kepler_transfer::stage::{Target, is_partial, stage, sweep};
+use kepler_transfer::{Remote, TRANSFERS};
 
-use super::Change;
+use super::held_deletes::HeldDeletes;
 use super::local_edits::LocalEdits;
 use super::merge::{Action, Reason};
+use super::{Change, Work, record};
 
 /// Updates a local folder from one of the store.
 pub struct Pull<'a> {
@@ -47,6 +50,7 @@ pub struct Pull<'a> {
     warnings: &'a Warnings,
     open: RefCell<OpenFolders<Rc<Folder>>>,
     pending: RefCell<PendingFolders>,
+    held: HeldDeletes,
     /// Items whose names were taken, and everything in such folders.
     deferred: RefCell<Vec<Item>>,
     /// The last folder whose name was taken.
@@ -77,6 +81,7 @@ impl<'a> Pull<'a> {
             warnings,
             open: RefCell::new(OpenFolders::new(Rc::new(root))),
             pending: RefCell::default(),
+            held: HeldDeletes::new(edits.force),
             deferred: RefCell::default(),
             blocked: RefCell::default(),
             is_retry: Cell::new(false),
@@ -84,19 +89,61 @@ impl<'a> Pull<'a> {
         }
     }
 
-    /// Turns an action into a failure if it would delete a local edit, or put a link or a folder in its place. With `deletes`,
-    /// a file that was never synchronized is no edit: it is what `--delete` asks to remove.
-    pub async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
-        let replaced = match &action {
-            Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
-                over
+    /// Carries out all actions: the writes, then the deletes, and then the writes whose names were taken.
+    pub async fn run(&self, work: Work<'_>, report: &mut Report<'_>) -> Result<()> {
+        let Work { actions, deletes } = work;
+        let holds = deletes && !self.dry_run;
+        let others = actions.try_filter(|action| ready(!(holds && self.held.hold(action))));
+        let written = self.pass(others, deletes, report).await;
+        let deleted_early = record(report, stream::iter(self.held.take_outcomes()).map(Ok)).await;
+        written.and(deleted_early)?;
+        self.pass(stream::iter(self.held.take_files()).map(Ok), deletes, report).await?;
+        self.pass(stream::iter(self.held.take_folders()).map(Ok), deletes, report).await?;
+        self.pass(stream::iter(self.take_deferred()).map(Ok), deletes, report).await
+    }
+
+    async fn pass(
+        &self,
+        actions: impl Stream<Item = Result<Action>>,
+        deletes: bool,
+        report: &mut Report<'_>,
+    ) -> Result<()> {
+        let changes = actions.and_then(|action| self.spare_edit(action, deletes)).map(|action| {
+            let begun = action.map(|action| self.act(action));
+            async { Ok(begun?.await) }
+        });
+        record(report, changes.buffer_unordered(TRANSFERS)).await
+    }
+
+    /// Deletes the held files now, and returns whether there were any.
+    async fn make_room(&self) -> bool {
+        let delete = async |action: Action| {
+            let action = self.spare_edit(action, true).await?;
+            match self.begin(&action).with_context(|| action.item().name())? {
+                RemainingWork::Over(change) => Ok(change),
+                RemainingWork::File(_) => Ok(None),
             }
-            Action::Delete(item) if !deletes || self.edits.journal.has_path(&item.path) => item,
+        };
+        Box::pin(self.held.release(delete)).await
+    }
+
+    /// Turns an action into a failure if it would delete a local edit, or put a link or a folder in its place. With `deletes`,
+    /// a file that was never synchronized is no edit: it is what `--delete` asks to remove, unless it is saved meanwhile.
+    async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
+        let (replaced, is_extra) = match &action {
+            Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
+                (over, false)
+            }
+            Action::Delete(item) => (item, deletes && !self.edits.journal.has_path(&item.path)),
             _ => return Ok(action),
         };
-        // The file may be saved while the check reads it.
-        let checked = self.edits.check(replaced).await;
-        match checked.and_then(|file| file.map_or(Ok(()), |file| file.confirm())) {
+        let checked = if is_extra {
+            self.edits.check_as_listed(replaced)
+        } else {
+            // The file may be saved while the check reads it.
+            self.edits.check(replaced).await.and_then(|file| file.map_or(Ok(()), |file| file.confirm()))
+        };
+        match checked {
             Ok(()) => Ok(action),
             Err(error) if kind(&error) == Some(ErrorKind::NotFound) => Ok(action),
             Err(error) if ends_all(&error) => Err(error),
@@ -105,17 +152,28 @@ impl<'a> Pull<'a> {
     }
 
     /// Carries out an action. Folders and deletions are done before this returns, since later actions depend on them.
-    pub fn act(&self, action: Action) -> impl Future<Output = Result<Option<Change>>> {
+    fn act(&self, action: Action) -> impl Future<Output = Result<Option<Change>>> {
         let begun = self.begin(&action);
         async move {
-            let name = action.item().name();
-            match (begun.with_context(|| name.clone())?, action) {
-                (RemainingWork::File(folder), Action::Write { item, over, differs }) => {
-                    self.file(&folder, &item, over.as_ref(), differs).await.context(name)
+            let change = async { self.complete(&action, begun?).await }.await;
+            change.inspect_err(|_| self.held.note_failure(&action)).with_context(|| action.item().name())
+        }
+    }
+
+    async fn complete(&self, action: &Action, remaining: RemainingWork) -> Result<Option<Change>> {
+        match (remaining, action) {
+            (RemainingWork::File(folder), Action::Write { item, over, differs }) => {
+                let may_gain_room = !self.held.is_released();
+                let fetch = || self.file(&folder, item, over.as_ref(), *differs);
+                match fetch().await {
+                    Err(error) if is_disk_full(&error) && may_gain_room && self.make_room().await => {
+                        fetch().await
+                    }
+                    fetched => fetched,
                 }
-                (RemainingWork::Over(change), _) => Ok(change),
-                (RemainingWork::File(_), _) => Ok(None),
             }
+            (RemainingWork::Over(change), _) => Ok(change),
+            (RemainingWork::File(_), _) => Ok(None),
         }
     }
 
@@ -312,7 +370,7 @@ impl<'a> Pull<'a> {
     }
 
     /// The writes whose names may be free by now. Call it once, after all other actions are done.
-    pub fn take_deferred(&self) -> impl Iterator<Item = Action> + use<> {
+    fn take_deferred(&self) -> impl Iterator<Item = Action> + use<> {
         self.is_retry.set(true);
         self.blocked.take();
         let mut deferred = self.deferred.take();

@@ -54,7 +54,7 @@ pub struct Survey {
     pub target_files: u64,
     /// How many of those would be deleted.
     pub deleted_files: u64,
-    /// How many of them an upload would replace by empty files.
+    /// How many of them would be replaced by empty files.
     pub emptied_files: u64,
     /// All deletions, folders included.
     pub deletions: u64,
@@ -116,9 +116,7 @@ impl Trees<'_> {
                     deletions += 1;
                     counted.insert(item);
                 }
-                Action::Write { item, over: Some(over), .. } if self.push && empties(item, over) => {
-                    emptied_files += 1
-                }
+                Action::Write { item, over: Some(over), .. } if empties(item, over) => emptied_files += 1,
                 _ => {}
             }
             writes += usize::from(matches!(action, Action::Write { .. }));
@@ -128,7 +126,7 @@ impl Trees<'_> {
                 }
                 _ => plan = None,
             }
-            // The rest of the source is new, so a first upload need not read its folder twice.
+            // The rest of the source is new, so a first sync need not read it twice.
             if !deletes && plan.is_none() && has_target_ended.get() {
                 break;
             }

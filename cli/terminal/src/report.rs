@@ -206,10 +206,13 @@ impl<'a> Report<'a> {
 /// Whether what one file failed of would stop the others too. A name that the disk cannot hold does not: it may be
 /// anybody's.
 pub fn ends_all(error: &anyhow::Error) -> bool {
+    error.is_outage() || exit::reader_left(error) || is_disk_full(error)
+}
+
+/// Whether a disk of this machine, or this user's quota on it, is full.
+pub fn is_disk_full(error: &anyhow::Error) -> bool {
     let full = |cause: &std::io::Error| {
         matches!(cause.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
     };
-    error.is_outage()
-        || exit::reader_left(error)
-        || error.chain().filter_map(|cause| cause.downcast_ref()).any(full)
+    error.chain().filter_map(|cause| cause.downcast_ref()).any(full)
 }

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use kepler_local::platform::names::NameTaken;
 use kepler_requests::{Cause, Effect, ErrorExt as _};
 use kepler_sync::{Action, Busy, Content, Entry, Step, Task, growth};
+use kepler_terminal::report::is_disk_full;
 
 use self::room::{Limit, RoomQueue};
-use super::receive::is_full;
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
@@ -222,7 +222,7 @@ impl Failures {
             is_move_over_quota: unmoved_folder.is_some() && matches!(Limit::of(error), Some(Limit::Quota(_))),
             unmoved_folder,
             is_name_taken,
-            lacks_disk_room: task.step == Step::Download && is_full(error),
+            lacks_disk_room: task.step == Step::Download && is_disk_full(error),
             is_refused: matches!(error.status(), Some(403 | 507)),
             awaits_nodes: lacks_nodes && !matches!(task.step, Step::Download),
             is_due: is_first && may_pass,

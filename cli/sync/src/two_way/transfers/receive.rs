@@ -15,6 +15,7 @@ use kepler_local::restore::restore;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_sync::{Content, Entry, Local, Outcome, Remote, Step, transfer_size};
+use kepler_terminal::report::is_disk_full;
 use kepler_transfer::compare::is_same;
 use kepler_transfer::download::{Manifest, Options, Source};
 use kepler_transfer::look_up;
@@ -58,7 +59,7 @@ impl Receiver<'_> {
         let staged = match self.stage(entry, remote).await {
             // A quota does not show in the free space, and other downloads may have taken it.
             Err(error)
-                if is_full(&error)
+                if is_disk_full(&error)
                     && self
                         .trash
                         .free(self.client, self.config, transfer_size(entry, Step::Download))
@@ -290,11 +291,6 @@ fn inherit(staged: &Place, place: &Place) -> io::Result<bool> {
     }
     let folder = place.path.with_file_name("").metadata()?;
     Ok(files::passes_on_group(&folder) && files::take_group(&staged.open()?, &folder)?)
-}
-
-pub fn is_full(error: &anyhow::Error) -> bool {
-    let kind = error.downcast_ref().map(io::Error::kind);
-    matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }
 
 /// Whether all chunks of a stored file but the last have `chunk_bytes`, and the last has no more.
