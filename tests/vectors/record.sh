@@ -158,7 +158,7 @@ record_cluster() {
     for node in c b a; do stop "$node"; done
     # The node chooses the disk of each shard.
     for folder in node-a node-a.disk; do
-        find "$folder/chunks" -type f -size +120k | grep -q . || { echo "no shard in $folder: record again" >&2 && exit 1; }
+        find "$folder/chunks" -name '*.2-1.?' | grep -q . || { echo "no shard in $folder: record again" >&2 && exit 1; }
     done
     pack node-a node-a.disk node-b node-c version-ids.txt
 }

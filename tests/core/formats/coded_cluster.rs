@@ -46,7 +46,16 @@ struct Recorded {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recorded_cluster_keeps_its_shards_history_snapshot_versions_locks_and_second_disk() -> Result<()> {
-    let mut recorded = Recorded::unpack("cluster-1.tar.gz").await?;
+    serve("cluster-1.tar.gz").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recorded_cluster_with_compressed_chunks_and_shards_keeps_them_too() -> Result<()> {
+    serve("cluster-2.tar.gz").await
+}
+
+async fn serve(archive: &str) -> Result<()> {
+    let mut recorded = Recorded::unpack(archive).await?;
     let shard_files = recorded.shard_files()?;
     recorded.cluster.nodes.iter_mut().try_for_each(Node::start)?;
     recorded.cluster.settle().await?;

@@ -27,7 +27,7 @@ fn modules(package: &str) -> BTreeMap<Module, String> {
 
 fn strip(text: &str) -> String {
     let end = ["#[cfg(test)]\nmod tests", "#[cfg(test)]\npub(crate) mod tests"];
-    let end = end.iter().filter_map(|text_end| text.find(text_end)).min().unwrap_or(text.len());
+    let end = end.iter().filter_map(|header| text.find(header)).min().unwrap_or(text.len());
     text[..end].lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
