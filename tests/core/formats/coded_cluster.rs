@@ -121,7 +121,13 @@ impl Recorded {
         let disks = self.cluster.nodes[0].json::<NodeDisks>("/v1/disks").await?.disks;
         let shards = self.shard_files()?.iter().filter(|path| path.starts_with("node-a.disk/")).count();
         ensure!(disks.len() == 2 && disks.iter().all(|disk| disk.state == DiskState::Ok), "{disks:?}");
-        ensure!(shards > 0 && disks[1].chunks == shards as u64, "{shards} shard files: {disks:?}");
+        let files =
+            Command::new("find").arg(self.root.join("node-a.disk/chunks")).args(["-type", "f"]).output()?;
+        let files = text(&files.stdout).lines().count();
+        ensure!(
+            shards > 0 && disks[1].chunks == files as u64,
+            "{shards} of {files} files are shards: {disks:?}"
+        );
         Ok(())
     }
 
