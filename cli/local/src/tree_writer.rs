@@ -63,6 +63,11 @@ impl PendingFolders {
         Ok(())
     }
 
+    /// Forgets a folder that was removed, since a file may take its name.
+    pub fn forget(&mut self, path: &[u8]) {
+        self.0.remove(path);
+    }
+
     /// Inner folders come first, because an outer one may become unsearchable.
     pub fn into_items(self) -> impl Iterator<Item = Item> {
         self.0.into_iter().rev().map(|(path, pending)| {

@@ -3,28 +3,31 @@
 //! They go earlier only if a write lacks room, or if there are too many to remember.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use kepler_local::item::{Item, Kind};
+use kepler_protocol::chunk::ChunkId;
 use kepler_terminal::report::ends_all;
-use kepler_transfer::{REUSED_ABOVE, TRANSFERS};
+use kepler_transfer::TRANSFERS;
 use tokio::sync::OnceCell;
 
 use crate::Change;
 use crate::merge::{Action, Reason};
 
-/// The most deletes in each of the three lists.
+/// The most files that are held, and the most folders.
 const MAX_HELD: usize = 200_000;
+
+/// Size, CID and path, so that an upload finds the old name of a renamed file.
+type FileKey = (u64, Option<ChunkId>, Vec<u8>);
 
 #[derive(Default)]
 pub struct HeldDeletes {
     /// Whether a file goes although it may be the old name of one that has not arrived.
     force: bool,
-    /// Those that an upload can move. They are searched, so they have their own list.
-    large_files: RefCell<Vec<Item>>,
-    other_files: RefCell<Vec<Item>>,
+    /// Files and links.
+    files: RefCell<BTreeMap<FileKey, Item>>,
     /// Each comes after the folders in it.
     folders: RefCell<Vec<Item>>,
     /// The sizes of the files that could not be written.
@@ -46,31 +49,29 @@ impl HeldDeletes {
     /// Returns whether `action` is a delete that is now held back.
     pub fn hold(&self, action: &Action) -> bool {
         let Action::Delete(item) = action else { return false };
-        let list = match item.kind {
-            Kind::Folder => &self.folders,
-            _ if self.is_closed.get() => return false,
-            Kind::File { size, .. } if size > REUSED_ABOVE => &self.large_files,
-            _ => &self.other_files,
-        };
-        let mut list = list.borrow_mut();
-        let has_room = list.len() < MAX_HELD;
-        if has_room {
-            list.push(item.clone());
+        let mut files = self.files.borrow_mut();
+        let mut folders = self.folders.borrow_mut();
+        if item.kind == Kind::Folder && folders.len() < MAX_HELD {
+            folders.push(item.clone());
+        } else if item.kind != Kind::Folder && files.len() < MAX_HELD && !self.is_closed.get() {
+            files.insert(key_of(item), item.clone());
+        } else {
+            return false;
         }
-        has_room
+        true
     }
 
-    /// The held large files that have `size` bytes.
-    pub fn of_size(&self, size: u64) -> Vec<Item> {
-        let has_size = |item: &&Item| matches!(item.kind, Kind::File { size: held, .. } if held == size);
-        self.large_files.borrow().iter().filter(has_size).cloned().collect()
+    /// Up to `most` held files that have `size` bytes, and this CID if one is given.
+    pub fn find(&self, size: u64, cid: Option<ChunkId>, most: usize) -> Vec<Item> {
+        let files = self.files.borrow();
+        let found = files.range((size, cid, Vec::new())..);
+        let found = found.take_while(|(key, _)| key.0 == size && (cid.is_none() || key.1 == cid));
+        found.take(most).map(|(_, item)| item.clone()).collect()
     }
 
-    /// Withdraws the delete of the large file at `path`. Returns `None` if it is no longer held.
-    pub fn take(&self, path: &[u8]) -> Option<Item> {
-        let mut items = self.large_files.borrow_mut();
-        let at = items.iter().position(|item| item.path == path)?;
-        Some(items.swap_remove(at))
+    /// Withdraws the delete of a file. Returns `None` if it is no longer held.
+    pub fn take(&self, file: &Item) -> Option<Item> {
+        self.files.borrow_mut().remove(&key_of(file))
     }
 
     /// Records the outcome of a delete that was taken.
@@ -84,19 +85,34 @@ impl HeldDeletes {
             Action::Write { item: Item { kind: Kind::File { size: size @ 1.., .. }, .. }, .. } => {
                 self.missing_sizes.borrow_mut().insert(*size);
             }
-            Action::Delete(item) => self.keep(item),
+            Action::Delete(item) | Action::Fail(item, _) => self.keep(item),
             _ => {}
         }
     }
 
     fn keep(&self, item: &Item) {
-        self.kept.borrow_mut().insert(item.path.clone());
+        let mut kept = self.kept.borrow_mut();
+        if kept.len() < MAX_HELD {
+            kept.insert(item.path.clone());
+        }
+    }
+
+    /// Whether a file stays that was to be deleted, and has the name of `item` or is in a folder of that name.
+    pub fn keeps_name_of(&self, item: &Item) -> bool {
+        let name = item.path.strip_suffix(b"/").unwrap_or(&item.path);
+        self.kept.borrow().contains(name) || self.keeps_any_in(&[name, b"/"].concat())
+    }
+
+    fn keeps_any_in(&self, folder: &[u8]) -> bool {
+        self.kept.borrow().range(folder.to_vec()..).next().is_some_and(|path| path.starts_with(folder))
     }
 
     /// What is to be done with the held files and links.
     pub fn take_files(&self) -> impl Iterator<Item = Action> {
         self.is_closed.set(true);
-        self.large_files.take().into_iter().chain(self.other_files.take()).map(|item| match item.kind {
+        let mut files: Vec<Item> = self.files.take().into_values().collect();
+        files.sort_unstable_by(|a, b| a.path.cmp(&b.path));
+        files.into_iter().map(|item| match item.kind {
             Kind::File { size, .. } if !self.force && self.missing_sizes.borrow().contains(&size) => {
                 self.keep(&item);
                 Action::LeaveOut(item, Reason::MayBeRenamed)
@@ -107,11 +123,7 @@ impl HeldDeletes {
 
     /// The deletes of the held folders in which nothing stays. Call it when the files are deleted.
     pub fn take_folders(&self) -> impl Iterator<Item = Action> {
-        let is_emptied = |folder: &Item| {
-            let kept = self.kept.borrow();
-            !kept.range(folder.path.clone()..).next().is_some_and(|path| path.starts_with(&folder.path))
-        };
-        self.folders.take().into_iter().filter(is_emptied).map(Action::Delete)
+        self.folders.take().into_iter().filter(|folder| !self.keeps_any_in(&folder.path)).map(Action::Delete)
     }
 
     pub fn is_released(&self) -> bool {
@@ -140,6 +152,13 @@ impl HeldDeletes {
     /// What the deletes have done that were taken or released.
     pub fn take_outcomes(&self) -> Vec<Result<Option<Change>>> {
         self.outcomes.take()
+    }
+}
+
+fn key_of(item: &Item) -> FileKey {
+    match item.kind {
+        Kind::File { size, cid } => (size, cid, item.path.clone()),
+        _ => (0, None, item.path.clone()),
     }
 }
 
@@ -172,16 +191,16 @@ mod tests {
 
     #[test]
     fn a_failed_write_keeps_the_files_of_its_size_and_a_kept_file_its_folder() {
-        assert_eq!(deleted(false), ["b/gone", "b/empty", "b/"]);
-        assert_eq!(deleted(true), ["a/renamed", "b/gone", "b/empty", "a/", "b/"]);
+        assert_eq!(deleted(false), ["b/empty", "b/gone", "b/"]);
+        assert_eq!(deleted(true), ["a/renamed", "b/empty", "b/gone", "a/", "b/"]);
     }
 
     #[test]
     fn no_file_is_held_past_the_limit_or_after_the_release() {
         let held = HeldDeletes::default();
-        let delete = Action::Delete(file("small", 1));
-        assert_eq!((0..=MAX_HELD).filter(|_| held.hold(&delete)).count(), MAX_HELD);
+        let delete = |number: usize| Action::Delete(file(&number.to_string(), 1));
+        assert_eq!((0..=MAX_HELD).filter(|number| held.hold(&delete(*number))).count(), MAX_HELD);
         assert_eq!(held.take_files().count(), MAX_HELD);
-        assert!(!held.hold(&delete) && held.hold(&Action::Delete(Item::implied("folder/"))));
+        assert!(!held.hold(&delete(0)) && held.hold(&Action::Delete(Item::implied("folder/"))));
     }
 }

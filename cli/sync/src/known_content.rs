@@ -10,6 +10,7 @@ use std::pin::pin;
 use anyhow::Result;
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_local::platform::files::open_without_blocking;
+use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
 use kepler_transfer::compare::is_same;
 use kepler_transfer::{REUSED_ABOVE, Remote};
@@ -22,7 +23,7 @@ pub const MAX_LARGE_FILES: usize = 50_000;
 
 /// Up to this many files of one size are compared chunk by chunk, which ends at the first difference and allows for chunks of
 /// any size. Among more, the local file's CID chooses.
-const MAX_COMPARISONS: usize = 4;
+pub const MAX_COMPARISONS: usize = 4;
 
 /// The large files of a folder in the store.
 pub struct KnownContent<'a> {
@@ -51,7 +52,7 @@ impl<'a> KnownContent<'a> {
     /// The one of the `candidates` that has the bytes of the local file.
     pub async fn confirm<'c>(&self, candidates: &'c [Remote], place: &Path) -> Result<Option<&'c Remote>> {
         if candidates.len() > MAX_COMPARISONS {
-            let cid = self.cids.of(open_without_blocking(place)?).await?;
+            let cid = self.cid_of(place).await?;
             return Ok(candidates.iter().find(|stored| stored.root == cid));
         }
         for stored in candidates {
@@ -61,6 +62,11 @@ impl<'a> KnownContent<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// The CID that an upload of the local file would get.
+    pub async fn cid_of(&self, place: &Path) -> Result<ChunkId> {
+        self.cids.of(open_without_blocking(place)?).await
     }
 
     async fn list(&self) -> Result<HashMap<u64, Vec<Remote>>> {

@@ -71,7 +71,7 @@ impl<'a> LocalEdits<'a> {
 
     /// Fails if replacing or deleting the local item at `listed`'s path would destroy an edit. Returns `None` if nothing needs protection.
     pub async fn check(&self, listed: &Item) -> Result<Option<ReplaceableFile>> {
-        if self.force || !matches!(listed.kind, Kind::File { .. }) {
+        if !self.protects(listed) {
             return Ok(None);
         }
         let (local, file) = self.look(&listed.path)?;
@@ -85,13 +85,31 @@ impl<'a> LocalEdits<'a> {
         Ok(Some(file))
     }
 
-    /// Fails if a local file was saved since it was listed.
-    pub fn check_as_listed(&self, listed: &Item) -> Result<()> {
-        if !self.force && matches!(listed.kind, Kind::File { .. }) {
-            let (local, _) = self.look(&listed.path)?;
-            ensure!(local.kind == listed.kind && local.is_as_old_as(listed), "{SAVED_MEANWHILE}: {REMEDY}");
+    /// Like [`Self::check`], for `--delete`. A name that the store never had is no edit, unless it was saved since the listing:
+    /// it is what `--delete` asks to remove.
+    pub async fn check_deletable(&self, listed: &Item) -> Result<Option<ReplaceableFile>> {
+        if !self.protects(listed) || self.journal.has_path(&listed.path) || self.has_history(listed).await? {
+            return self.check(listed).await;
         }
-        Ok(())
+        let (local, file) = self.look(&listed.path)?;
+        ensure!(local.kind == listed.kind && local.is_as_old_as(listed), "{SAVED_MEANWHILE}: {REMEDY}");
+        Ok(Some(file))
+    }
+
+    const fn protects(&self, listed: &Item) -> bool {
+        !self.force && matches!(listed.kind, Kind::File { .. })
+    }
+
+    async fn has_history(&self, local: &Item) -> Result<bool> {
+        let request = ListVersions { name: self.name(local)?, after: None, limit: Some(1), follow: false };
+        match self.client.call(request).send().await {
+            Err(error) if is_refusal(&error) => Ok(false),
+            page => Ok(!page?.versions.is_empty()),
+        }
+    }
+
+    fn name(&self, local: &Item) -> Result<Name> {
+        Ok(format!("{}{}", self.prefix, local.text()?).parse()?)
     }
 
     /// Notes that the local file has just been made equal to `stored`. If that fails, a later sync asks history.
@@ -125,7 +143,7 @@ impl<'a> LocalEdits<'a> {
 
     /// Whether the file, whose bytes have this CID, is a version of its name.
     async fn is_in_history(&self, local: &Item, file: &ReplaceableFile, cid: ChunkId) -> Result<bool> {
-        let name: Name = format!("{}{}", self.prefix, local.text()?).parse()?;
+        let name = self.name(local)?;
         let size = file.found.len();
         let mut of_same_size = Vec::new();
         let mut after = None;

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use kepler_local::item::{Item, Kind};
@@ -127,23 +127,18 @@ impl<'a> Pull<'a> {
         Box::pin(self.held.release(delete)).await
     }
 
-    /// Turns an action into a failure if it would delete a local edit, or put a link or a folder in its place. With `deletes`,
-    /// a file that was never synchronized is no edit: it is what `--delete` asks to remove, unless it is saved meanwhile.
+    /// Turns an action into a failure if it would delete a local edit, or put a link or a folder in its place.
     async fn spare_edit(&self, action: Action, deletes: bool) -> Result<Action> {
-        let (replaced, is_extra) = match &action {
+        let (replaced, checked) = match &action {
             Action::Write { item: Item { kind: Kind::Link(_), .. }, over: Some(over), .. } if HAS_LINKS => {
-                (over, false)
+                (over, self.edits.check(over).await)
             }
-            Action::Delete(item) => (item, deletes && !self.edits.journal.has_path(&item.path)),
+            Action::Delete(item) if deletes => (item, self.edits.check_deletable(item).await),
+            Action::Delete(item) => (item, self.edits.check(item).await),
             _ => return Ok(action),
         };
-        let checked = if is_extra {
-            self.edits.check_as_listed(replaced)
-        } else {
-            // The file may be saved while the check reads it.
-            self.edits.check(replaced).await.and_then(|file| file.map_or(Ok(()), |file| file.confirm()))
-        };
-        match checked {
+        // The file may be saved while the check reads it.
+        match checked.and_then(|file| file.map_or(Ok(()), |file| file.confirm())) {
             Ok(()) => Ok(action),
             Err(error) if kind(&error) == Some(ErrorKind::NotFound) => Ok(action),
             Err(error) if ends_all(&error) => Err(error),
@@ -247,6 +242,7 @@ impl<'a> Pull<'a> {
             self.blocked.replace(Some(item.path.clone()));
         }
         if self.is_retry.get() {
+            ensure!(!self.held.keeps_name_of(item), "a local file that was not deleted is in its way");
             return Err(NameTaken.into());
         }
         self.deferred.borrow_mut().push(item.clone());
@@ -286,7 +282,9 @@ impl<'a> Pull<'a> {
                 match item.kind {
                     Kind::Folder => {
                         sweep(&folder.enter(&base)?, |_, _| false);
-                        Ok(folder.remove_folder(&base)?)
+                        folder.remove_folder(&base)?;
+                        self.pending.borrow_mut().forget(&item.path);
+                        Ok(())
                     }
                     _ => Ok(folder.remove(&base)?),
                 }

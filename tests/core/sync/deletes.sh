@@ -44,6 +44,35 @@ kepler sync kepler:anna/docs mirror --delete --quiet
 agree docs mirror
 ok "a file and a folder take each other's names"
 
+mkdir -p mirror/locked mirror/busy
+echo one | tee mirror/locked/file mirror/busy/file >mirror/unedited
+chmod 555 mirror/locked
+kepler sync mirror kepler:anna/docs --quiet
+kepler rm --recursive --force anna/docs/{locked,busy} >/dev/null
+kepler rm anna/docs/unedited >/dev/null
+for name in locked busy; do echo file | kepler put --quiet - anna/docs/$name; done
+echo mine >mirror/busy/file
+for _ in 1 2; do
+  XDG_STATE_HOME=$work/upgraded refuses 'busy/file: the local file has changes' kepler sync kepler:anna/docs mirror --delete
+  grep -q 'busy: a local file that was not deleted is in its way' said
+  [ "$(grep -c '^kepler: locked' said)" = 0 ]
+done
+holds mirror/locked file
+[ ! -e mirror/unedited ]
+ok 'without a journal, history tells an edit from a deleted file, and the error names what is in the way'
+
+mkdir -p scans/a
+for name in $(seq 6); do head -c 100K /dev/urandom >"scans/a/$name"; done
+kepler sync scans kepler:anna/scans --quiet
+admin kepler quota anna/scans 650KiB >/dev/null
+for names in 'a b' 'b c' 'c a'; do
+  mv "scans/${names% *}" "scans/${names#* }"
+  kepler sync scans kepler:anna/scans --delete --quiet
+done
+kepler sync kepler:anna/scans fetched-scans --quiet
+agree scans fetched-scans
+ok 'small renamed files are moved in a full quota'
+
 mkdir -p team/plans usb
 echo one | tee team/{stays,plans/edited,plans/untouched} >team/chmod
 kepler sync team kepler:anna/team --quiet

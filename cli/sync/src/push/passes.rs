@@ -1,4 +1,4 @@
-//! The order of an upload that deletes: it writes, moves the large files that were renamed, and deletes last.
+//! The order of an upload that deletes: it writes, moves the renamed files that are large or lack room, and deletes last.
 
 use std::cell::RefCell;
 use std::future::ready;
@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 
 use super::Push;
 use crate::held_deletes::HeldDeletes;
-use crate::known_content::MAX_LARGE_FILES;
+use crate::known_content::{MAX_COMPARISONS, MAX_LARGE_FILES};
 use crate::merge::Action;
 use crate::{Change, Work, record};
 
@@ -106,14 +106,14 @@ impl<'a> UploadPasses<'a> {
 
     async fn act(&self, action: &Action, pass: Pass, turn: &Arc<Turn>) -> Result<Option<Change>> {
         let Action::Write { item, over, .. } = action else { return self.push.act(action, turn).await };
-        let may_be_renamed = over.is_none() && written_bytes(action) > REUSED_ABOVE;
         if pass == Pass::Moves
-            && may_be_renamed
+            && over.is_none()
             && let Some(change) = Box::pin(self.rename(item, turn)).await?
         {
             return Ok(Some(change));
         }
-        let waits = pass == Pass::Moves || pass == Pass::Listing && may_be_renamed;
+        let is_worth_moving = over.is_none() && written_bytes(action) > REUSED_ABOVE;
+        let waits = pass == Pass::Moves || pass == Pass::Listing && is_worth_moving;
         if waits && self.postpone(action) {
             return Ok(None);
         }
@@ -199,20 +199,24 @@ impl<'a> UploadPasses<'a> {
     async fn take_renamed(&self, item: &Item, place: &Path) -> Result<Option<RenamedFile>> {
         let Kind::File { size, .. } = item.kind else { return Ok(None) };
         loop {
-            let candidates: Vec<Remote> =
-                self.held.of_size(size).iter().filter_map(|old| self.movable(old)).collect();
-            if candidates.is_empty() {
+            let mut held = self.held.find(size, None, MAX_COMPARISONS + 1);
+            if held.is_empty() {
                 return Ok(None);
             }
             let Some(snapshot) = Snapshot::take(place).await? else { return Ok(None) };
+            if held.len() > MAX_COMPARISONS {
+                held = self.held.find(size, Some(self.push.known.cid_of(place).await?), MAX_COMPARISONS);
+            }
+            let candidates: Vec<Remote> = held.iter().filter_map(|old| self.movable(old)).collect();
             let Some(stored) = self.push.known.confirm(&candidates, place).await? else { return Ok(None) };
             snapshot.verify().await?;
             // Only an upload replaces the chunks that the cluster has lost.
             if self.push.is_damaged(item, &stored.name).await {
                 return Ok(None);
             }
+            let path = &stored.name.as_str().as_bytes()[self.push.prefix.len()..];
             // Another new file with the same bytes may have taken it meanwhile.
-            if let Some(old) = self.held.take(&stored.name.as_str().as_bytes()[self.push.prefix.len()..]) {
+            if let Some(old) = held.iter().find(|old| old.path == path).and_then(|old| self.held.take(old)) {
                 return Ok(Some(RenamedFile { old, snapshot }));
             }
         }
