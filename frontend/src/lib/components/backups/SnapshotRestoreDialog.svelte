@@ -90,7 +90,7 @@
 	{:else if preview.error}
 		<ErrorNotice text={explain(preview.error)} />
 	{:else if submission.busy || !preview.value}
-		<p role="status">{submission.busy ? 'Restoring. Keep this page open until it has finished.' : 'Checking what will change…'}</p>
+		<p role="status">{submission.busy ? 'Restoring. Keep this page open until it ends.' : 'Checking what will change…'}</p>
 		<progress class="thick" aria-label="Progress" max={progress.total || 1} value={progress.done}></progress>
 		{#if progress.total > 0}<p class="hint number">{size(progress.done)} of {size(progress.total)}</p>{/if}
 	{:else}

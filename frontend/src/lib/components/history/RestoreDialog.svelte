@@ -101,7 +101,7 @@
 			<p class="number" role="status">Restoring…{progress.total > 0 ? ` ${count(progress.done)} of ${count(progress.total)}` : ''}</p>
 			<progress aria-label="Restoring" max={progress.total || 1} value={progress.done}></progress>
 		</div>
-		<p class="muted">Keep this page open until it has finished.</p>
+		<p class="muted">Keep this page open until it ends.</p>
 	{:else}
 		{#if actors.length > 0 && to === undefined}
 			<label class="field">
