@@ -124,6 +124,31 @@ fill_old() {
   add_mount kepler:files /mnt/store fuse.kepler _netdev,nofail,allow_other
 }
 
+# new_link NAME...: prints the token of a link that anna makes.
+new_link() {
+  on_device laptop share --json "$@" >link.json
+  echo "$(field id <link.json).$(field secret <link.json)"
+}
+
+# status_by LINK NAME: the HTTP status of a download with the token in that file.
+status_by() { curl --silent --output /dev/null --write-out '%{http_code}' --oauth2-bearer "$(<"$1")" "$url/v1/files/$2"; }
+
+share_files() {
+  local name
+  for name in one two private; do on_device laptop put --quiet - "anna/$name" <<<"$name"; done
+  new_link anna/one >file.link
+  new_link anna/one anna/two >selection.link
+  new_link anna/two >revoked.link
+  on_device laptop key revoke "$(field id <link.json)"
+}
+
+check_links() {
+  [ "$(status_by file.link anna/one) $(status_by selection.link anna/two)" = '200 200' ]
+  [ "$(status_by file.link anna/two) $(status_by revoked.link anna/two)" = '404 401' ]
+  on_device laptop rm anna/one anna/two
+  [[ $(status_by selection.link anna/private) == 4?? ]]
+}
+
 # A sync that lost its state would bring the deleted files back, make conflicts of the edits, and upload `private`.
 leave_changes_pending() {
   local name
@@ -332,7 +357,9 @@ lock_out() {
   [ "$(node_pid)" = "$pid" ]
   systemctl stop stolen
 
+  # The old node may refuse the migrated database. That must leave it usable.
   dpkg --install old.deb
+  dpkg --install new.deb
   await_node
   prints 401 curl --silent --oauth2-bearer "${secrets[1]#*=}" http://127.0.0.1:443/v1/me
   check_files
