@@ -13,15 +13,16 @@ cp "$root/tests/kit/skip/src/lib.rs" skip.rs
 cat >Cargo.toml <<'END'
 package = { name = "kepler-tests", edition = "2024" }
 features.cluster = []
-workspace.members = ["sim"]
+workspace.members = ["client", "sim"]
 [lib]
 name = "skip"
 path = "skip.rs"
 doctest = false
 END
-mkdir -p sim/src
+mkdir -p client/src sim/src
+printf '%s\n' 'package = { name = "kepler-client", edition = "2024" }' '[lib]' 'doctest = false' >client/Cargo.toml
 echo 'package = { name = "kepler-sim", edition = "2024" }' >sim/Cargo.toml
-touch sim/src/lib.rs
+touch client/src/lib.rs sim/src/lib.rs
 cat >.config/nextest.toml <<'END'
 experimental = ["wrapper-scripts"]
 scripts.wrapper.plain.command = { command-line = "tests/tools/wrap plain", relative-to = "workspace-root" }
@@ -102,7 +103,7 @@ runs() {
 }
 
 test=(quick with_nothing doc_examples)
-lint=(format ruff shellcheck ring_vectors frontend eslint clippy)
+lint=(format ruff shellcheck ring_vectors frontend eslint clippy library)
 runs test "${test[@]}"
 never_says 'web UI'
 [ "$(grep -c '^running 0 tests' output)" = 1 ] || fail 'rustdoc is not run for exactly the crate without doctest = false'
@@ -111,7 +112,7 @@ long=(with_env scenarios::of_a_crate)
 runs browser scenarios::browser::page
 runs long "${long[@]}"
 runs rest "${lint[@]}" scenarios::browser::page "${long[@]}"
-says '10 passed, 0 failed, 0 skipped'
+says '11 passed, 0 failed, 0 skipped'
 never_says Compiling
 runs everything "${test[@]}" "${lint[@]}" scenarios::browser::page "${long[@]}"
 runs release doc_links release::tool
