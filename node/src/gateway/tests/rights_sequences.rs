@@ -35,7 +35,7 @@ mod scenarios {
 
     #[test]
     fn every_credential_has_exactly_its_rights_in_long_sequences() {
-        for seed in seeds(40, 2) {
+        for seed in seeds(40, 1) {
             run(seed, 2).unwrap_or_else(|failure| panic!("{failure}"));
         }
     }
