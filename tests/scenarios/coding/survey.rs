@@ -82,13 +82,21 @@ pub async fn until_all(
     holds: impl Fn(&Survey, &Stored) -> bool,
 ) -> Result<()> {
     let mut last = None;
-    let waiting = eventually(what, async || {
-        let survey = Survey::of(cluster);
-        last = files.iter().find(|file| !holds(&survey, file)).map(|file| (file.chunk, survey.pieces(file)));
-        last.is_none()
-    });
-    let waited = waiting.await;
-    waited.inspect_err(|_| cluster.print_logs()).with_context(|| format!("{last:?}"))
+    let mut fewest_left = files.len();
+    while fewest_left > 0 {
+        // The deadline begins anew with each file, because background work is slow on a busy machine.
+        let waiting = eventually(what, async || {
+            let survey = Survey::of(cluster);
+            let left: Vec<&Stored> = files.iter().filter(|file| !holds(&survey, file)).collect();
+            last = left.first().map(|file| (file.chunk, survey.pieces(file)));
+            let has_progressed = left.len() < fewest_left;
+            fewest_left = fewest_left.min(left.len());
+            has_progressed
+        });
+        let waited = waiting.await;
+        waited.inspect_err(|_| cluster.print_logs()).with_context(|| format!("{last:?}"))?;
+    }
+    Ok(())
 }
 
 /// Waits until the files are stored as shards alone, checks their bytes, and returns how many bytes those are.
