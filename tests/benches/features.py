@@ -46,9 +46,6 @@ STAGES = [
     (replace(KEPLER, start=partial(start_kepler, is_s3=True, has_backups=True)), backups.COMPARISONS),
 ]
 
-START_ATTEMPTS = 3
-# A new cluster that uses more than this share of a core is not idle.
-MAX_IDLE_LOAD = 0.35
 TURN_NUMBERS = itertools.count(1)
 
 Load = Callable[[Turn], Figures]
@@ -77,33 +74,11 @@ class Clusters:
 
     def store(self, system: System) -> Store:
         if system.title not in self.stores:
-            self.stores[system.title] = self.start(system)
+            self.stores[system.title] = Store(*self.cleanup.enter_context(system.running()))
         return self.stores[system.title]
-
-    def start(self, system: System) -> Store:
-        """SeaweedFS 4.18 sometimes exits at its start, or spins from then on and slows every system. Such a cluster is replaced."""
-        if system.program != "weed":
-            return Store(*self.cleanup.enter_context(system.running()))
-        for _ in range(START_ATTEMPTS):
-            try:
-                with ExitStack() as attempt:
-                    store = Store(*attempt.enter_context(system.running()))
-                    check_idle(store)
-                    self.cleanup.enter_context(attempt.pop_all())
-                    return store
-            except LoadError as error:
-                print(f"{system.title}: {error}", file=sys.stderr)
-        raise LoadError(f"no idle cluster in {START_ATTEMPTS} attempts")
 
     def run(self, system: System, load: Callable[[Store, Turn], Figures], turn: Turn) -> Figures:
         yield from load(self.store(system), turn)
-
-
-def check_idle(store: Store) -> None:
-    before = store.nodes.cpu_seconds()
-    time.sleep(1)
-    if store.nodes.cpu_seconds() - before > MAX_IDLE_LOAD:
-        raise LoadError("the cluster is busy without requests")
 
 
 @cache

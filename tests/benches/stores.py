@@ -10,7 +10,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,9 @@ LOOPBACK = "127.0.0.1"
 PRIVATE_ADDRESS = os.environ["PRIVATE_ADDRESS"]
 START_SECONDS = 180
 STOP_SECONDS = 60
+WEED_START_ATTEMPTS = 12
+# A new cluster that uses more than this share of a core is not idle.
+MAX_IDLE_LOAD = 0.35
 
 BUCKET = "bench"
 # Garage accepts only keys of this form.
@@ -137,6 +140,12 @@ class Nodes:
     def cpu_seconds(self) -> float:
         stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids()]
         return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
+    def check_idle(self) -> None:
+        before = self.cpu_seconds()
+        time.sleep(1)
+        if (load := self.cpu_seconds() - before) > MAX_IDLE_LOAD:
+            raise LoadError(f"the cluster uses {load:.2f} cores without requests")
 
     def peak_memory_mib(self) -> float:
         """The largest resident size that any node has had since its start."""
@@ -320,6 +329,24 @@ class System:
     @contextmanager
     def running(self) -> Iterator[tuple[Nodes, Endpoint]]:
         """A new cluster that has stored a file, and its first node."""
+        with ExitStack() as cleanup:
+            yield self.idle_weed(cleanup) if self.program == "weed" else cleanup.enter_context(self.started())
+
+    def idle_weed(self, cleanup: ExitStack) -> tuple[Nodes, Endpoint]:
+        """SeaweedFS 4.18 sometimes exits at its start, or spins from then on and slows every system. Such a cluster is replaced."""
+        for _ in range(WEED_START_ATTEMPTS):
+            try:
+                with ExitStack() as attempt:
+                    nodes, endpoint = attempt.enter_context(self.started())
+                    nodes.check_idle()
+                    cleanup.enter_context(attempt.pop_all())
+                    return nodes, endpoint
+            except LoadError as error:
+                print(f"{self.title}: {error}", file=sys.stderr)
+        raise LoadError(f"no idle cluster in {WEED_START_ATTEMPTS} attempts")
+
+    @contextmanager
+    def started(self) -> Iterator[tuple[Nodes, Endpoint]]:
         with scratch_folder() as folder:
             nodes = Nodes(self.program, folder)
             try:
