@@ -200,9 +200,18 @@ def check_members(url: str, *curl_flags: str) -> None:
         raise LoadError(f"{url} does not have {len(NODES)} members")
 
 
+def put_bucket(endpoint: Endpoint) -> None:
+    """An earlier attempt may have created it, although that failed."""
+    try:
+        endpoint.send([endpoint.put("", b"")])
+    except LoadError as error:
+        if "BucketAlreadyOwnedByYou" not in str(error):
+            raise
+
+
 def create_bucket(nodes: Nodes, first: Endpoint) -> None:
     """Also waits until each node stores a file in it. Their ports follow the first one's."""
-    nodes.wait_for(first.send, [first.put("", b"")])
+    nodes.wait_for(put_bucket, first)
     for node in NODES:
         endpoint = replace(first, port=first.port + node - 1)
         nodes.wait_for(endpoint.send, [endpoint.put(f"ready-{node}", os.urandom(1 << 20))])
