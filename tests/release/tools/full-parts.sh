@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# The step `full` of packaging/release: its parts, their records and its seeds. A stub stands in for make.
+# The step `full` of packaging/release: its parts, their records and its seeds. Stubs stand in for make and the installer.
 . "$(dirname "$0")/../../harness/shell/base.sh"
-unset SEED PARTS SHARD
+unset SEED PARTS SHARD STRICT
 mkdir "$work/bin" "$work/source"
 cat >"$work/bin/make" <<'END'
 #!/bin/sh
-echo "make $* got FULL=$FULL T=$T SEED=$SEED PART=$PART"
+echo "make $* got FULL=$FULL STRICT=$STRICT T=$T SEED=$SEED PART=$PART"
 [ "$PART" != "${FAILING:-}" ] || exit 2
 END
 chmod +x "$work/bin/make"
@@ -15,6 +15,7 @@ log=$work/log
 cd "$work/source"
 install -D "$root/packaging/release" packaging/release
 install -D "$root/tests/tools/run" tests/tools/run
+printf '#!/bin/sh\necho "install $*"\n' | install /dev/stdin tests/tools/install
 printf '[workspace.package]\nversion = "1.2.3"\n' >Cargo.toml
 echo /dist >.gitignore
 git init --quiet
@@ -29,7 +30,7 @@ full() {
   env "${@:2}" packaging/release full >"$log" 2>&1 || status=$?
   [ "$status" = "$1" ] || fail "full with '${*:2}' exited with $status: $(cat "$log")"
 }
-parts_run() { sed -n 's/^make everything got FULL=1 T= SEED=[0-9]* PART=//p' "$log"; }
+parts_run() { sed -n 's/^make everything got FULL=1 STRICT=1 T= SEED=[0-9]* PART=//p' "$log"; }
 seeds_used() { sed -n 's/^make .* SEED=\([0-9]*\) .*/\1/p' "$log" | sort --unique; }
 
 full 1 FAILING=soak T=word
@@ -39,6 +40,9 @@ grep -q '^soak: exit code 2' "$log"
 first=$(seeds_used)
 grep -qF "SEED=$first make release STEPS=full" "$log"
 ok 'all parts run whole, also after a failure, and each has its exit code'
+
+grep -qx 'install conformance' "$log"
+ok 'the conformance suites are installed, since no test may be skipped'
 
 full 0
 [ "$(parts_run)" = soak ]
