@@ -28,7 +28,7 @@ jobs:
       fail-fast: false
       matrix:
         # For `full`, a shard is every eighth of its parts.
-        step: [full]
+        step: [programs full]
         shard: [1/8, 2/8, 3/8, 4/8, 5/8, 6/8, 7/8, 8/8]
         include:
           - { step: extras, shard: 1/4 }

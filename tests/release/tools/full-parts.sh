@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# The step `full` of packaging/release: its parts, their records and its seeds. Stubs stand in for make and the installer.
+# The step `full` of packaging/release: its parts, their records and its seeds. Stubs stand in for all that it calls.
 . "$(dirname "$0")/../../harness/shell/base.sh"
 unset SEED PARTS SHARD STRICT
 mkdir "$work/bin" "$work/source"
 cat >"$work/bin/make" <<'END'
 #!/bin/sh
 echo "make $* got FULL=$FULL STRICT=$STRICT T=$T SEED=$SEED PART=$PART"
+[ "$KEPLER_BIN_DIR" = "$PWD/dist/installed/bin" ] || exit 3
 [ "$PART" != "${FAILING:-}" ] || exit 2
 END
 chmod +x "$work/bin/make"
@@ -21,7 +22,9 @@ echo /dist >.gitignore
 git init --quiet
 git add .
 commit() { git -c user.name=test -c user.email=test@example.org commit --quiet --allow-empty --message next; }
+programs() { printf '#!/bin/sh\necho kepler 1.2.3+%.7s\n' "$(git rev-parse HEAD)" | install -D /dev/stdin dist/installed/bin/kepler; }
 commit
+programs
 all=$(tests/tools/run parts)
 
 # full CODE [VARIABLE=VALUE...]: runs the step, which must exit with that code.
@@ -63,6 +66,7 @@ touch change
 full 0 PARTS=checks
 [ "$(parts_run)" = checks ]
 commit
+programs
 full 0 PARTS=checks
 [ "$(seeds_used)" != "$first" ]
 rm change
@@ -74,3 +78,11 @@ for shard in 1/3 2/3 3/3; do
 done >"$work/shares"
 [ "$(sort "$work/shares")" = "$(sort <<<"$all")" ]
 ok 'the shards have each part once, and a changed checkout has left no record'
+
+commit
+full 0 PARTS=checks
+grep -q '^warning: testing kepler 1.2.3' "$log"
+programs
+full 0 PARTS=checks
+[ "$(parts_run)" = checks ]
+ok 'the programs of another commit leave no record'
