@@ -138,7 +138,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
     let run = runner(Records::Renames, 5);
     let bugs = [Bug::TombstoneAlone, Bug::SnapshotMissesMoves];
-    let seed = breaking_seed(bugs, 190, &[Invariant::SnapshotHasRenamedFile], &run);
+    let seed = breaking_seed(bugs, 253, &[Invariant::SnapshotHasRenamedFile], &run);
     let _planted = Bugs::from([Bug::TombstoneAlone]).plant();
     assert_eq!(run(seed).violations, [], "seed {seed} fails without the snapshot's bug too");
 }
