@@ -307,8 +307,14 @@ impl Restorer {
         let source = match moment {
             None if !self.past.is_on().await? => return Err(HistoryError::Off),
             None => {
-                self.check_has_names(&folder).await?;
-                RestoreSource::Trash(Trash::new(self.reader.clone(), folder.as_str(), moves, access))
+                let trash = Trash::new(self.reader.clone(), folder.as_str(), moves, access);
+                // A folder that was deleted before its parent moved has names only under the parent's former one.
+                if let Err(refusal) = self.check_has_names(&folder).await
+                    && trash.files(None).boxed().next().await.transpose()?.is_none()
+                {
+                    return Err(refusal);
+                }
+                RestoreSource::Trash(trash)
             }
             Some(moment) => {
                 let former = self.reader.former_prefixes(folder.as_str(), &moment).await?;

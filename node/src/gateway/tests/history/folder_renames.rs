@@ -29,6 +29,18 @@ async fn the_trash_follows_two_renames_and_is_restored_under_the_new_name() {
 }
 
 #[tokio::test]
+async fn a_deleted_folder_is_restored_after_its_parent_was_renamed() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("a/live", "live").await;
+    api.put("a/sub/one", "one").await;
+    api.delete("a/sub/one").await;
+    api.move_folder("a/", "b/").await;
+    assert_eq!(api.restore(json!({ "name": "b/sub/" })).await, [1, 0, 0, 0, 0]);
+    assert_eq!(gateway.node.names().await, ["b/live", "b/sub/one"]);
+}
+
+#[tokio::test]
 async fn a_purge_reaches_the_old_name_but_not_the_next_folder_there() {
     for scope in ["trash", "history"] {
         let gateway = gateway(Anonymous::None).await;
