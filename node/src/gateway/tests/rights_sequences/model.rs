@@ -109,10 +109,13 @@ pub enum Entry {
 }
 
 /// The last holder of a name that is free now.
+#[derive(Clone)]
 pub struct Removal {
     pub entry: Entry,
     pub at: usize,
     pub was_moved: bool,
+    /// Whether it was deleted under another name, before its folder moved.
+    pub has_followed: bool,
     /// The folders that it was in.
     pub folders: Vec<FolderId>,
 }
@@ -219,6 +222,8 @@ impl Model {
             |id: &FolderId| credential.followed.contains(id) || is_target(&self.folder_names[*id]);
         let by_credential = match credential.kind {
             Kind::Token | Kind::Device | Kind::AllFilesKey => Yes,
+            // The manual does not say whether a key sees the trash that a folder brings along.
+            Kind::ListedKey if is_target(name) && removal.has_followed => Either,
             Kind::ListedKey if is_target(name) => Yes,
             Kind::ListedKey if credential.user.is_some() && removal.folders.iter().any(is_own_folder) => {
                 Either
@@ -233,7 +238,6 @@ impl Model {
                 .map(|member| {
                     let by_time = if removal.at > member.since { Yes } else { member.sees_earlier };
                     let folder = &self.folder_names[member.folder];
-                    // "A moved folder's trash and history stay under its old name."
                     let was_renamed = !covers(folder, name);
                     // "Only devices see the trash of a deleted folder."
                     let exists = self.folder(folder) == Some(member.folder);

@@ -162,6 +162,7 @@ impl Model {
             Action::MakeFolder(name) => self.ensure_folder(name),
             Action::Move(from, to) => {
                 self.let_keys_follow(from, to);
+                self.let_trash_follow(from, to);
                 for (name, entry) in self.remove(from, true) {
                     self.place(&name.replacen(from, to, 1), entry);
                 }
@@ -317,11 +318,25 @@ impl Model {
             self.keep_in_history(&name);
             let folders = self.folders_over(&name);
             let entry = self.tree.remove(&name).unwrap();
-            self.removed
-                .insert(name.clone(), Removal { entry: entry.clone(), at: self.now, was_moved, folders });
+            self.removed.insert(
+                name.clone(),
+                Removal { entry: entry.clone(), at: self.now, was_moved, has_followed: false, folders },
+            );
             entries.push((name, entry));
         }
         entries
+    }
+
+    /// "History follows a file or folder that is renamed or moved, and a folder keeps its trash."
+    fn let_trash_follow(&mut self, from: &str, to: &str) {
+        let mut followers = Vec::new();
+        for (name, gone) in
+            self.removed.iter_mut().filter(|(name, gone)| covers(from, name) && !gone.was_moved)
+        {
+            followers.push((name.replacen(from, to, 1), Removal { has_followed: true, ..gone.clone() }));
+            gone.was_moved = true;
+        }
+        self.removed.extend(followers);
     }
 
     /// "When you reuse a deleted file's name, the deleted file leaves the trash."
