@@ -309,7 +309,7 @@ impl Restorer {
             None => {
                 let trash = Trash::new(self.reader.clone(), folder.as_str(), moves, access);
                 // A folder that was deleted before its parent moved has names only under the parent's former one.
-                if let Err(refusal) = self.check_has_names(&folder).await
+                if let Err(refusal) = self.check_has_names(&folder, &[]).await
                     && trash.files(None).boxed().next().await.transpose()?.is_none()
                 {
                     return Err(refusal);
@@ -319,7 +319,7 @@ impl Restorer {
             Some(moment) => {
                 let former = self.reader.former_prefixes(folder.as_str(), &moment).await?;
                 match actor {
-                    Some(_) => self.check_has_names(&folder).await?,
+                    Some(_) => self.check_has_names(&folder, &former).await?,
                     None => self.check_had_names(&folder, former.last(), &moment).await?,
                 }
                 let actor = actor.zip(actor_keys).map(|(Actor { removes_added, .. }, keys)| ActorUndo {
@@ -510,11 +510,13 @@ impl Restorer {
     }
 
     /// Refuses a folder of which there is nothing to restore.
-    async fn check_has_names(&self, folder: &Folder) -> Result<(), HistoryError> {
-        match pin!(self.reader.names(folder.as_str(), None, Select::All)).next().await {
-            Some(first) => Ok(first.map(drop)?),
-            None => Err(HistoryError::Nothing(format!("there is no folder {folder}, and none in history"))),
+    async fn check_has_names(&self, folder: &Folder, former: &[FormerPrefix]) -> Result<(), HistoryError> {
+        for prefix in std::iter::once(folder.as_str()).chain(former.iter().map(|it| it.stored.as_str())) {
+            if let Some(first) = pin!(self.reader.names(prefix, None, Select::All)).next().await {
+                return Ok(first.map(drop)?);
+            }
         }
+        Err(HistoryError::Nothing(format!("there is no folder {folder}, and none in history")))
     }
 
     /// Restoring a folder to before it existed would only delete it, which is meant only if that undoes a restore.

@@ -30,14 +30,20 @@ async fn the_trash_follows_two_renames_and_is_restored_under_the_new_name() {
 
 #[tokio::test]
 async fn a_deleted_folder_is_restored_after_its_parent_was_renamed() {
-    let gateway = gateway(Anonymous::None).await;
-    let api = Api::root(&gateway);
-    api.put("a/live", "live").await;
-    api.put("a/sub/one", "one").await;
-    api.delete("a/sub/one").await;
-    api.move_folder("a/", "b/").await;
-    assert_eq!(api.restore(json!({ "name": "b/sub/" })).await, [1, 0, 0, 0, 0]);
-    assert_eq!(gateway.node.names().await, ["b/live", "b/sub/one"]);
+    for way in ["from the trash", "to a time", "by key"] {
+        let gateway = gateway(Anonymous::None).await;
+        let api = Api::root(&gateway);
+        let app = api.with_key("key", &["read", "write"], "a/").await;
+        api.put("a/live", "live").await;
+        api.put("a/sub/one", "one").await;
+        let then = instant().await;
+        app.delete("a/sub/one").await;
+        api.move_folder("a/", "b/").await;
+        let as_of = (way != "from the trash").then_some(then);
+        let request = json!({ "name": "b/sub/", "as_of": as_of, "by": (way == "by key").then(|| app.id()) });
+        assert_eq!(api.restore(request).await, [1, 0, 0, 0, 0], "{way}");
+        assert_eq!(gateway.node.names().await, ["b/live", "b/sub/one"], "{way}");
+    }
 }
 
 #[tokio::test]
