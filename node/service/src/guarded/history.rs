@@ -11,7 +11,7 @@ use kepler_records::history::as_of::{Doubt, State};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
 use kepler_records::previewed::PreviewedWrites;
 use kepler_records::sharing::history_access::HistoryAccess;
-use kepler_types::access::{CallerId, Right};
+use kepler_types::access::{CallerId, Key, Right};
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::record::StoredRecord;
@@ -44,13 +44,26 @@ impl GuardedServices {
         }
         let by_name = HistoryAccess::by_name(self.caller.clone());
         if !by_name.is_complete()
-            && let Some(owner) = self.key_owner().boxed().await?
+            && let Some(key) = self.own_key().boxed().await?
         {
-            let person = self.services.keys.shared_folders.person(&owner).boxed().await?;
-            let person = person.ok_or(ReadError::NotFound(MissingResource::Key(owner.id)))?;
-            return Ok(Arc::new(HistoryAccess::of(&person, self.caller.clone(), owner.is_device)));
+            return Ok(Arc::new(self.key_history_access(&key).boxed().await?));
         }
         Ok(Arc::new(by_name))
+    }
+
+    async fn key_history_access(&self, key: &Key) -> Result<HistoryAccess, ReadError> {
+        let Services { keys, folder_moves, .. } = &*self.services;
+        let caller = self.caller.clone();
+        let access = match &key.owner {
+            Some(owner) => {
+                let person = keys.shared_folders.person(owner).await?;
+                let person =
+                    person.ok_or_else(|| ReadError::NotFound(MissingResource::Key(owner.id.clone())))?;
+                HistoryAccess::of(&person, caller, owner.is_device)
+            }
+            None => HistoryAccess::by_name(caller),
+        };
+        Ok(access.without_moved_folders(key, folder_moves.all().await?))
     }
 
     async fn guest_history_access(&self) -> Result<HistoryAccess, ReadError> {

@@ -10,7 +10,7 @@ use kepler_api::FolderRole;
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{Person, folders_of};
-use kepler_types::access::{KeyKind, Owner, Right, User, UserName};
+use kepler_types::access::{Key, KeyKind, Owner, Right, User, UserName};
 use kepler_types::name::Name;
 use tracing::warn;
 
@@ -110,12 +110,16 @@ impl GuardedServices {
         self.services.keys.shared_folders.person(&owner).await
     }
 
-    /// The owner of the caller's key, unless that is a link.
-    pub(super) async fn key_owner(&self) -> Result<Option<Owner>, ReadError> {
+    async fn key_owner(&self) -> Result<Option<Owner>, ReadError> {
+        Ok(self.own_key().await?.and_then(|key| key.owner))
+    }
+
+    /// The caller's key, unless that is a link.
+    pub(super) async fn own_key(&self) -> Result<Option<Key>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
         let key = self.services.keys.key_records.stored_key(id).await?;
         // A key that was just deleted must not pass for one without a user.
-        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.owner)
+        key.map(Some).ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))
     }
 
     fn is_admin(&self) -> bool {

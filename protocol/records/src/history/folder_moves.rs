@@ -95,9 +95,20 @@ impl FolderMoves {
     pub fn present_name(&self, past: &PastVersion) -> Option<Name> {
         let name = past.version.name.as_str();
         let takes = |one: &FolderMove| name.starts_with(one.from.as_str()) && one.seen.contains(&past.dot());
-        let first = self.0.iter().position(takes)?;
-        let follow = |name: String, one: &FolderMove| one.new_name(&name).unwrap_or(name);
-        self.0[first..].iter().fold(name.to_owned(), follow).parse().ok()
+        self.follow(name, self.0.iter().position(takes)?)
+    }
+
+    /// What `name` is called now in each folder that had it and was moved before `time`.
+    pub fn present_names(&self, name: &Name, time: UnixMillis) -> impl Iterator<Item = Name> {
+        let earlier = self.0.iter().take_while(move |one| one.at < time).enumerate();
+        let taking = earlier.filter(|(_, one)| name.as_str().starts_with(one.from.as_str()));
+        taking.filter_map(|(first, _)| self.follow(name.as_str(), first))
+    }
+
+    /// A name after the moves from the one with the index `first` on.
+    fn follow(&self, name: &str, first: usize) -> Option<Name> {
+        let rename = |name: String, one: &FolderMove| one.new_name(&name).unwrap_or(name);
+        self.0[first..].iter().fold(name.to_owned(), rename).parse().ok()
     }
 
     /// The name that a folder of `time` has now.

@@ -3,14 +3,18 @@
 //! History is stored by name, and several folders may have had a name. A member sees a name's history for the time in which
 //! their folder had it. A plain key sees all history of the names that it may read. A guest, who comes by a link or to a
 //! public folder, sees no past version, and learns only of the changes since that was made.
+//!
+//! A folder that moves takes its history along. A key or member that comes later, and cannot read where the folder went, sees
+//! the old name's history only from their own start. The move's time would not do, since its files leave after it.
 
 use kepler_catalog::history::{PastVersion, Why};
-use kepler_types::access::{Caller, Grant, Right};
+use kepler_types::access::{Caller, Grant, Key, Right};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
 use super::folder::NameSpan;
 use super::person::Person;
+use crate::history::folder_moves::FolderMoves;
 use crate::rights::Rights;
 
 /// One caller's part of history.
@@ -20,16 +24,26 @@ pub struct HistoryAccess {
     /// The permissions that reach all history of their names.
     by_name: Caller,
     /// The present names of the user's folders.
-    present: Vec<NameSpan>,
+    present: Vec<PresentName>,
     vacated: Vec<FormerName>,
     /// A guest's permissions, each with the time at which they were given.
     shared: Vec<(Caller, UnixMillis)>,
+    moves: FolderMoves,
+    /// When the caller's key was made; 0 for a device, which sees what its user sees.
+    key_made_at: UnixMillis,
+}
+
+#[derive(Clone, Debug)]
+struct PresentName {
+    span: NameSpan,
+    joined_at: UnixMillis,
 }
 
 /// A name that one of the user's folders had before it was moved or deleted.
 #[derive(Clone, Debug)]
 struct FormerName {
     span: NameSpan,
+    joined_at: UnixMillis,
     /// The folder to which its files are restored.
     successor: Option<String>,
 }
@@ -37,7 +51,15 @@ struct FormerName {
 impl HistoryAccess {
     /// For the API token, or an access key without a user.
     pub fn by_name(caller: Caller) -> Self {
-        Self { by_name: caller.clone(), caller, present: Vec::new(), vacated: Vec::new(), shared: Vec::new() }
+        Self {
+            by_name: caller.clone(),
+            caller,
+            present: Vec::new(),
+            vacated: Vec::new(),
+            shared: Vec::new(),
+            moves: FolderMoves::default(),
+            key_made_at: UnixMillis(0),
+        }
     }
 
     /// For a caller that has its permissions from a link, or from these public keys.
@@ -53,9 +75,9 @@ impl HistoryAccess {
         for (folder, member) in person.folders() {
             let limited =
                 |span: &NameSpan| NameSpan { since: span.since.max(member.history_since), ..span.clone() };
-            let name = folder.name().as_str();
+            let (name, joined_at) = (folder.name().as_str(), member.added_at);
             if folder.exists() && (member.reads() || member.rights.contains(&Right::Get)) {
-                access.present.push(limited(&folder.latest));
+                access.present.push(PresentName { span: limited(&folder.latest), joined_at });
             }
             if !member.reads() || !is_device && !access.caller.may_all(Right::Read, name) {
                 continue;
@@ -68,11 +90,17 @@ impl HistoryAccess {
             };
             for span in folder.former.iter().chain([&folder.latest]).map(limited) {
                 if span.until >= Some(span.since) {
-                    access.vacated.push(FormerName { span, successor: successor.clone() });
+                    access.vacated.push(FormerName { span, joined_at, successor: successor.clone() });
                 }
             }
         }
         access
+    }
+
+    /// Leaves out the folders that had moved out of reach before the caller's key was made, or before its user joined.
+    pub fn without_moved_folders(self, key: &Key, moves: FolderMoves) -> Self {
+        let is_device = key.owner.as_ref().is_some_and(|owner| owner.is_device);
+        Self { moves, key_made_at: if is_device { UnixMillis(0) } else { key.created_at }, ..self }
     }
 
     /// Whether the caller sees the history of the whole store.
@@ -87,9 +115,12 @@ impl HistoryAccess {
 
     /// Whether it sees a name's history from `time` on.
     pub fn reaches(&self, name: &Name, time: UnixMillis) -> bool {
-        let covers = |span: &NameSpan| span.contains(name) && span.since <= time;
+        let covers = |PresentName { span, joined_at }: &PresentName| {
+            span.contains(name) && span.since <= time && !self.had_moved_away(name, time, *joined_at)
+        };
         let was_shared = |(guest, since): &(Caller, UnixMillis)| guest.may_list(name) && *since < time;
         self.reads(name)
+            && !self.had_moved_away(name, time, self.key_made_at)
             && (self.by_name.may(Right::Read, name)
                 || self.present.iter().any(covers)
                 || self.shared.iter().any(was_shared))
@@ -138,14 +169,23 @@ impl HistoryAccess {
     /// Where a name in a moved or deleted folder is restored: in the moved folder, or else in the user's home.
     pub fn successor_of(&self, name: &str) -> Option<Name> {
         let around = self.vacated.iter().filter(|vacated| name.starts_with(vacated.span.name.as_str()));
-        let FormerName { span, successor } = around.max_by_key(|vacated| vacated.span.until)?;
+        let FormerName { span, successor, .. } = around.max_by_key(|vacated| vacated.span.until)?;
         format!("{}{}", successor.as_ref()?, &name[span.name.as_str().len()..]).parse().ok()
     }
 
     /// Whether a folder of the user, under a name that it no longer has, contained `name` between these times.
     pub fn had(&self, name: &Name, from: UnixMillis, to: UnixMillis) -> bool {
-        let mut spans = self.vacated.iter().map(|vacated| &vacated.span);
-        spans.any(|span| span.contains(name) && span.since <= to && Some(from) <= span.until)
+        self.vacated.iter().any(|FormerName { span, joined_at, .. }| {
+            span.contains(name)
+                && span.since <= to
+                && Some(from) <= span.until
+                && !self.had_moved_away(name, to, self.key_made_at.max(*joined_at))
+        })
+    }
+
+    /// Whether `name` at `time` may belong to a folder that moved out of the caller's reach before its access `began`.
+    fn had_moved_away(&self, name: &Name, time: UnixMillis, began: UnixMillis) -> bool {
+        time < began && self.moves.present_names(name, began).any(|present| !self.reads(&present))
     }
 }
 

@@ -1,6 +1,8 @@
 //! Trash, history and quota follow the rename of a folder.
 
 use super::*;
+use crate::gateway::tests::accounts::grants;
+use crate::gateway::tests::users::OWNER;
 
 #[tokio::test]
 async fn the_trash_follows_two_renames_and_is_restored_under_the_new_name() {
@@ -96,6 +98,66 @@ async fn a_key_for_the_new_name_sees_no_trash_and_no_past_from_the_old_one() {
     key.lines("/v1/purge", json!({ "name": "shared/", "scope": "history" })).await;
     assert_eq!(api.names("/v1/trash?prefix=shared/").await, ["shared/sub/secret"]);
     assert_eq!(api.get("/v1/folder-moves").await.json()["moves"][0]["to"], "shared/sub/");
+}
+
+#[tokio::test]
+async fn a_later_key_for_the_old_name_sees_nothing_of_the_folder_that_has_moved() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let moved = api.put("app/old/moved", "moved").await;
+    let deleted = api.put("app/old/deleted", "deleted").await;
+    api.put("app/stayed", "stayed").await;
+    let then = instant().await;
+    api.delete("app/old/deleted").await;
+    api.delete("app/stayed").await;
+    let earlier = api.with_key("key", &["admin"], "app/").await;
+    instant().await;
+    api.move_folder("app/old/", "private/").await;
+    instant().await;
+    let later = api.with_key("key", &["admin"], "app/").await;
+
+    let all = ["app/old/deleted", "app/old/moved", "app/stayed"];
+    for (key, names, status) in [(&earlier, &all[..], 200), (&later, &all[2..], 404)] {
+        assert_eq!(key.names("/v1/trash?prefix=app/").await, names);
+        assert_eq!(key.names(&format!("/v1/files?prefix=app/&as_of={then}")).await, names);
+        for (name, version) in [("app/old/moved", &moved), ("app/old/deleted", &deleted)] {
+            for path in [
+                format!("/v1/files/{name}?version={version}"),
+                format!("/v1/files/{name}?as_of={then}"),
+                format!("/v1/versions/{name}"),
+            ] {
+                assert_eq!(key.get(&path).await.status, status, "{path}");
+            }
+        }
+    }
+    assert_eq!(later.restore(json!({ "name": "app/" })).await, [1, 0, 0, 0, 0]);
+    assert_eq!(gateway.node.names().await, ["app/stayed", "private/moved"]);
+
+    later.put("app/old/own", "own").await;
+    later.delete("app/old/own").await;
+    assert_eq!(later.names("/v1/trash?prefix=app/").await, ["app/old/own"]);
+    api.move_folder("private/", "app/back/").await;
+    assert_eq!(later.names("/v1/trash?prefix=app/").await, ["app/back/deleted", "app/old/own"]);
+}
+
+#[tokio::test]
+async fn a_later_member_sees_nothing_of_a_folder_that_has_moved_out() {
+    let gateway = Gateway::owned(&["team/kept", "team/deleted", "team/pay/list"]).await;
+    let trash = async |token: &str| -> Vec<String> {
+        let page = gateway.by(token, "GET /v1/trash", "").await.json();
+        items(&page["files"]).iter().map(|file| text(&file["name"])).collect()
+    };
+    assert!(gateway.by(OWNER, "PUT /v1/history", r#"{"keep_secs": 604800}"#).await.status < 300);
+    assert_eq!(gateway.by(OWNER, "DELETE /v1/files/team/deleted", "").await.status, 204);
+    let anna = gateway.add_user("anna", grants(&["read"], "team/")).await;
+    gateway.move_as(OWNER, "team/pay/", "private/").await;
+    let ben = gateway.add_user("ben", grants(&["read"], "team/")).await;
+    assert_eq!(trash(&anna).await, ["team/deleted", "team/pay/list"]);
+    assert_eq!(trash(&ben).await, ["team/deleted"]);
+
+    gateway.move_as(OWNER, "team/", "group/").await;
+    assert_eq!(trash(&ben).await, ["group/deleted"]);
+    assert_eq!(trash(&gateway.made_by(&anna, "key", json!([])).await).await, ["group/deleted"]);
 }
 
 #[tokio::test]
