@@ -1,9 +1,10 @@
 //! Random sequences of changes through HTTP, S3 and WebDAV. After each step, every credential ever made is probed.
 //!
-//! The judge is `model` with `rules`. Both are written from the manual, and import nothing of the product. If they disagree
+//! The judge is `model` with `history` and `rules`. They are written from the manual, and import nothing of the product. If they disagree
 //! with the product, the manual decides which is wrong.
 
 mod generator;
+mod history;
 mod model;
 mod probes;
 mod requests;

@@ -294,8 +294,9 @@ impl Draw<'_> {
 
     /// A name that was deleted or moved away.
     fn removed(&mut self, folder: bool) -> Option<String> {
-        let names = self.model.removed.keys().filter(|name| is_folder(name) == folder && self.is_free(name));
-        self.name(names.collect::<Vec<_>>().into_iter())
+        let mut names = self.model.freed_names();
+        names.retain(|name| is_folder(name) == folder && self.is_free(name));
+        self.name(names.iter())
     }
 
     fn is_free(&self, name: &str) -> bool {
@@ -305,10 +306,13 @@ impl Draw<'_> {
 
     fn restore(&mut self, folder: bool) -> Option<Action> {
         let target = self.removed(folder)?;
-        // The trash of a moved folder would come back without a folder around it.
-        let is_unfit = self.model.removed.iter().any(|(name, gone)| {
-            gone.was_moved && (*name == target || (is_folder(name) && covers(&target, name)))
-        });
+        let trash = self.model.trash_in(&target);
+        // A file would come back without a folder around it, or the manual does not say whether it comes back.
+        let is_fit = |name: &String| {
+            (*name == target || trash.contains_key(parent(name)))
+                && self.model.sees_in_trash(TOKEN, name) == Verdict::Yes
+        };
+        let is_unfit = !trash.contains_key(&target) || !trash.keys().all(is_fit);
         // What a folder's restore brings back depends on how much of the trash the actor sees.
         let is_partial = folder && self.model.may(self.actor, Admin, "") != Verdict::Yes;
         (!is_unfit && !is_partial).then_some(Action::Restore(target))

@@ -3,6 +3,7 @@
 //! Names are plain strings, and a folder's name ends in a slash. Time is the number of accepted steps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Not;
 
 use Verdict::{Either, No, Yes};
 
@@ -22,6 +23,14 @@ impl Verdict {
 
     pub fn admits(self, outcome: bool) -> bool {
         self == Either || self == Self::of(outcome)
+    }
+}
+
+impl Not for Verdict {
+    type Output = Self;
+
+    fn not(self) -> Self {
+        if self == Either { Either } else { Self::of(self == No) }
     }
 }
 
@@ -113,9 +122,8 @@ pub enum Entry {
 pub struct Removal {
     pub entry: Entry,
     pub at: usize,
-    pub was_moved: bool,
-    /// Whether it was deleted under another name, before its folder moved.
-    pub has_followed: bool,
+    /// `None` if it was deleted.
+    pub moved_to: Option<String>,
     /// The folders that it was in.
     pub folders: Vec<FolderId>,
 }
@@ -124,8 +132,19 @@ pub struct Removal {
 pub struct FormerFile {
     pub name: String,
     pub content: String,
+    pub until: usize,
+    /// Whether an editor moved it aside and deleted it. The model does not track that name.
+    pub was_set_aside: bool,
+    /// Whether a folder's restore may have brought it back under that name.
+    pub may_be_back: bool,
     /// The folders that it was in.
     pub folders: Vec<FolderId>,
+}
+
+pub struct FolderMove {
+    pub from: String,
+    pub to: String,
+    pub at: usize,
 }
 
 pub struct Membership {
@@ -143,7 +162,9 @@ pub struct Membership {
 pub struct Model {
     pub now: usize,
     pub tree: BTreeMap<String, Entry>,
+    /// By the name at the time of the removal.
     pub removed: BTreeMap<String, Removal>,
+    pub folder_moves: Vec<FolderMove>,
     pub former_files: Vec<FormerFile>,
     /// The present or last name of every folder.
     pub folder_names: Vec<String>,
@@ -187,7 +208,7 @@ impl Model {
         self.may_by_itself(id, right, name).max(public.min(Either).min(self.credentials[id].standing))
     }
 
-    fn may_by_itself(&self, id: CredentialId, right: Right, name: &str) -> Verdict {
+    pub fn may_by_itself(&self, id: CredentialId, right: Right, name: &str) -> Verdict {
         let credential = &self.credentials[id];
         let has = |right| credential.rights.contains(&right);
         let is_granted = match credential.kind {
@@ -212,77 +233,6 @@ impl Model {
         }))
     }
 
-    /// Whether the trash shows this name.
-    pub fn sees_in_trash(&self, id: CredentialId, name: &str) -> Verdict {
-        let credential = &self.credentials[id];
-        let Some(removal) = self.removed.get(name) else { return No };
-        let is_target = |name: &str| credential.targets.iter().any(|target| covers(target, name));
-        // A user's key may see what was deleted under a former name of its folder.
-        let is_own_folder =
-            |id: &FolderId| credential.followed.contains(id) || is_target(&self.folder_names[*id]);
-        let by_credential = match credential.kind {
-            Kind::Token | Kind::Device | Kind::AllFilesKey => Yes,
-            // The manual does not say whether a key sees the trash that a folder brings along.
-            Kind::ListedKey if is_target(name) && removal.has_followed => Either,
-            Kind::ListedKey if is_target(name) => Yes,
-            Kind::ListedKey if credential.user.is_some() && removal.folders.iter().any(is_own_folder) => {
-                Either
-            }
-            _ => No,
-        };
-        let by_user = match credential.user {
-            Some(user) if !self.admins.contains(user) => any(self
-                .memberships
-                .iter()
-                .filter(|member| member.user == user && removal.folders.contains(&member.folder))
-                .map(|member| {
-                    let by_time = if removal.at > member.since { Yes } else { member.sees_earlier };
-                    let folder = &self.folder_names[member.folder];
-                    let was_renamed = !covers(folder, name);
-                    // "Only devices see the trash of a deleted folder."
-                    let exists = self.folder(folder) == Some(member.folder);
-                    let by_kind = Verdict::of(exists || credential.kind == Kind::Device);
-                    all([by_time, by_kind, if was_renamed { Either } else { Yes }])
-                })),
-            _ => Yes,
-        };
-        // "A file that moves to a folder that you cannot read appears in your trash."
-        let by_fate = if removal.was_moved { Either } else { Yes };
-        by_credential.min(by_user).min(by_fate).min(credential.standing)
-    }
-
-    /// Whether the CID of this content leads to a file. "Share links and public folders get 403."
-    pub fn finds_by_cid(&self, id: CredentialId, content: &str) -> Verdict {
-        let credential = &self.credentials[id];
-        if credential.kind.is_link() || id == ANONYMOUS {
-            return No;
-        }
-        let has_content = |entry: &Entry| matches!(entry, Entry::File(stored) if stored == content);
-        let current = self.tree.iter().filter(|(_, entry)| has_content(entry));
-        let deleted = self.removed.iter().filter(|(_, gone)| has_content(&gone.entry));
-        // The model does not follow who sees which other past version. Only a reader of its name or folder can.
-        let former = self.former_files.iter().filter(|file| file.content == content).map(|file| {
-            let is_member = |member: &Membership| {
-                Some(member.user) == credential.user && file.folders.contains(&member.folder)
-            };
-            let is_near =
-                self.may(id, Right::Read, &file.name) != No || self.memberships.iter().any(is_member);
-            if id == TOKEN { Yes } else { Verdict::of(is_near).min(Either).min(credential.standing) }
-        });
-        any(current.map(|(name, _)| self.may(id, Right::Read, name)))
-            .max(any(deleted.map(|(name, _)| self.sees_in_trash(id, name))))
-            .max(any(former))
-    }
-
-    /// Whether the change feed may tell a link or an anonymous reader this name. Nothing from before it was shared.
-    pub fn may_learn_from_feed(&self, id: CredentialId, name: &str) -> bool {
-        let own = (id != ANONYMOUS).then_some(id);
-        self.public_folders().chain(own).any(|id| {
-            let is_recent = |removal: &Removal| removal.at > self.credentials[id].made_at;
-            self.may_by_itself(id, Right::Read, name) != No && self.removed.get(name).is_none_or(is_recent)
-        })
-    }
-
     /// The memberships of the existing folders that cover a name.
     pub fn memberships_over(&self, name: &str) -> impl Iterator<Item = &Membership> {
         let folders = self.folders_over(name);
@@ -300,7 +250,7 @@ impl Model {
         }
     }
 
-    fn public_folders(&self) -> impl Iterator<Item = CredentialId> {
+    pub fn public_folders(&self) -> impl Iterator<Item = CredentialId> {
         (0..self.credentials.len()).filter(|id| self.credentials[*id].kind == Kind::Public)
     }
 }

@@ -146,8 +146,10 @@ impl Probe {
             Self::Trash => {
                 let mut shown = names(&get("/v1/trash").await, "files")?;
                 shown.retain(|name| !is_scratch(name));
-                let files = model.removed.keys().filter(|name| !is_folder(name));
-                compare(&shown, files, |name| model.sees_in_trash(id, name))
+                let files = model.freed_names();
+                compare(&shown, files.iter().filter(|name| !is_folder(name)), |name| {
+                    model.sees_in_trash(id, name)
+                })
             }
             Self::OldChanges | Self::OwnChanges => {
                 let is_old = matches!(self, Self::OldChanges);
@@ -246,5 +248,5 @@ fn content<'a>(model: &'a Model, name: &str) -> &'a str {
 }
 
 fn describe(answer: &Answer) -> String {
-    format!("{} {:.300}", answer.status, text(answer))
+    format!("{} {:.300}", answer.status, answer.header("location").unwrap_or(text(answer)))
 }

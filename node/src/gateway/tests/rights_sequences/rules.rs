@@ -3,8 +3,8 @@
 use super::model::Right::{Admin, Read, Share, Write};
 use super::model::Verdict::{Either, No, Yes};
 use super::model::{
-    CredentialId, Entry, FolderId, FormerFile, Kind, Membership, Model, Removal, Right, TOKEN, User, Verdict,
-    all, any, covers, is_folder, parent,
+    CredentialId, Entry, FolderId, FolderMove, FormerFile, Kind, Membership, Model, Removal, Right, TOKEN,
+    User, Verdict, all, any, covers, is_folder, parent,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,23 +156,31 @@ impl Model {
         self.now += 1;
         let user = self.credentials[step.actor].user;
         match &step.action {
-            Action::Put(name, content) | Action::Save(name, content) => {
+            Action::Put(name, content) => self.place(name, Entry::File(content.clone())),
+            Action::Save(name, content) => {
                 self.place(name, Entry::File(content.clone()));
+                self.former_files.last_mut().unwrap().was_set_aside = true;
             }
             Action::MakeFolder(name) => self.ensure_folder(name),
             Action::Move(from, to) => {
                 self.let_keys_follow(from, to);
-                self.let_trash_follow(from, to);
-                for (name, entry) in self.remove(from, true) {
+                if is_folder(from) {
+                    self.folder_moves.push(FolderMove { from: from.clone(), to: to.clone(), at: self.now });
+                }
+                for (name, entry) in self.remove(from, Some(to)) {
                     self.place(&name.replacen(from, to, 1), entry);
                 }
             }
-            Action::Delete(name) => drop(self.remove(name, false)),
+            Action::Delete(name) => drop(self.remove(name, None)),
             Action::Restore(target) => {
-                let trash =
-                    self.removed.iter().filter(|(name, gone)| covers(target, name) && !gone.was_moved);
-                let entries: Vec<_> = trash.map(|(name, gone)| (name.clone(), gone.entry.clone())).collect();
-                for (name, entry) in entries {
+                for at in 0..self.former_files.len() {
+                    let FormerFile { name, until, was_set_aside, .. } = &self.former_files[at];
+                    if *was_set_aside && is_folder(target) && covers(target, &self.present_name(name, *until))
+                    {
+                        self.former_files[at].may_be_back = true;
+                    }
+                }
+                for (name, entry) in self.trash_in(target) {
                     self.place(&name, entry);
                 }
             }
@@ -309,7 +317,7 @@ impl Model {
     }
 
     /// Takes a file or a folder out of the tree, and out of all links for good.
-    fn remove(&mut self, target: &str, was_moved: bool) -> Vec<(String, Entry)> {
+    fn remove(&mut self, target: &str, to: Option<&str>) -> Vec<(String, Entry)> {
         for link in self.credentials.iter_mut().filter(|credential| credential.kind.is_link()) {
             link.targets.retain(|item| !covers(target, item));
         }
@@ -318,25 +326,12 @@ impl Model {
             self.keep_in_history(&name);
             let folders = self.folders_over(&name);
             let entry = self.tree.remove(&name).unwrap();
-            self.removed.insert(
-                name.clone(),
-                Removal { entry: entry.clone(), at: self.now, was_moved, has_followed: false, folders },
-            );
+            let moved_to = to.map(|to| name.replacen(target, to, 1));
+            self.removed
+                .insert(name.clone(), Removal { entry: entry.clone(), at: self.now, moved_to, folders });
             entries.push((name, entry));
         }
         entries
-    }
-
-    /// "History follows a file or folder that is renamed or moved, and a folder keeps its trash."
-    fn let_trash_follow(&mut self, from: &str, to: &str) {
-        let mut followers = Vec::new();
-        for (name, gone) in
-            self.removed.iter_mut().filter(|(name, gone)| covers(from, name) && !gone.was_moved)
-        {
-            followers.push((name.replacen(from, to, 1), Removal { has_followed: true, ..gone.clone() }));
-            gone.was_moved = true;
-        }
-        self.removed.extend(followers);
     }
 
     /// "When you reuse a deleted file's name, the deleted file leaves the trash."
@@ -351,8 +346,15 @@ impl Model {
 
     fn keep_in_history(&mut self, name: &str) {
         if let Some(Entry::File(content)) = self.tree.get(name) {
-            let folders = self.folders_over(name);
-            self.former_files.push(FormerFile { name: name.to_owned(), content: content.clone(), folders });
+            let (content, folders) = (content.clone(), self.folders_over(name));
+            self.former_files.push(FormerFile {
+                name: name.to_owned(),
+                content,
+                until: self.now,
+                was_set_aside: false,
+                may_be_back: false,
+                folders,
+            });
         }
     }
 
