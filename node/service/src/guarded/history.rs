@@ -63,7 +63,7 @@ impl GuardedServices {
             }
             None => HistoryAccess::by_name(caller),
         };
-        Ok(access.without_moved_folders(key, folder_moves.all().await?))
+        Ok(access.without_earlier_moves(key, folder_moves.all().await?))
     }
 
     async fn guest_history_access(&self) -> Result<HistoryAccess, ReadError> {
@@ -78,12 +78,19 @@ impl GuardedServices {
     /// Fails unless a version is live and readable, or in the caller's part of history.
     async fn check_visible(&self, name: &Name, dot: Dot) -> Result<(), ReadError> {
         let Services { names, past, .. } = &*self.services;
+        // Each range of a download names the head, and the caller's part of history takes several reads to find.
+        if self.caller.may(Right::Read, name)
+            && (self.caller.may_all(Right::Read, "")
+                || names.local_head(name).await?.is_some_and(|head| head.dot == dot))
+        {
+            return Ok(());
+        }
         let access = self.history_access().await?;
         if !access.reads(name) {
             let is_visible = past.get(name, dot).await?.is_some_and(|past| access.sees(&past));
             return is_visible.then_some(()).ok_or_else(|| ReadError::NotFound(name.into()));
         }
-        if access.sees_all(name) || names.local_head(name).await?.is_some_and(|head| head.dot == dot) {
+        if access.sees_all(name) {
             return Ok(());
         }
         let is_visible = match names.version(name, dot, Consistency::Local).await {

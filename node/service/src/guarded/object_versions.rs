@@ -69,12 +69,11 @@ impl GuardedServices {
             return Ok(None);
         }
         let chain = self.services.chains.local_chain(name, versioning, Part::default()).await?;
+        let Some(marker) = chain.entries().first().filter(|entry| entry.is_marker()).cloned() else {
+            return Ok(None);
+        };
         let access = self.history_access().await?;
-        Ok(chain
-            .entries()
-            .first()
-            .filter(|entry| entry.is_marker() && is_shown(&access, name, entry))
-            .cloned())
+        Ok(is_shown(&access, name, &marker).then_some(marker))
     }
 
     /// The lock and tags of a version, if they were changed since it was written.

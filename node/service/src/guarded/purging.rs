@@ -94,6 +94,7 @@ impl GuardedServices {
         let access = self.history_access().await?;
         let trash =
             Trash::new(self.services.history_reader.clone(), &prefix, bounds.moves.clone(), access.clone());
+        bounds.access = Some(access.clone());
         let view = PurgeView { trash, access };
         self.services.history.purges.start(request, self.caller.clone(), bounds, view).await
     }

@@ -558,12 +558,12 @@ async fn a_key_sees_and_restores_only_the_history_of_its_folder() {
     for name in ["home/ann/a", "home/ann/moved", "home/bob/b", "top"] {
         root.put(name, "x").await;
     }
+    let ann = root.with_key("key", &["read", "write"], "home/ann/").await;
     let then = instant().await;
     root.rename("home/ann/moved", "home/bob/secret-name").await;
     for name in ["home/ann/a", "home/bob/b", "top"] {
         root.delete(name).await;
     }
-    let ann = root.with_key("key", &["read", "write"], "home/ann/").await;
     assert_eq!(ann.names("/v1/trash?prefix=").await, ["home/ann/a", "home/ann/moved"]);
     assert_eq!(ann.names("/v1/trash?prefix=home/&delimiter=/").await, ["home/ann/"]);
     assert_eq!(ann.names(&format!("/v1/files?as_of={then}")).await, ["home/ann/a", "home/ann/moved"]);

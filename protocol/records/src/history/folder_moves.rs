@@ -93,9 +93,15 @@ pub struct FolderMoves(pub Vec<FolderMove>);
 impl FolderMoves {
     /// The name that the file of a past version would have now; `None` if its folder has not moved.
     pub fn present_name(&self, past: &PastVersion) -> Option<Name> {
+        self.departure(past).map(|(_, name)| name)
+    }
+
+    /// When the folder of a past version first moved, and the version's [present name](Self::present_name).
+    pub fn departure(&self, past: &PastVersion) -> Option<(UnixMillis, Name)> {
         let name = past.version.name.as_str();
         let takes = |one: &FolderMove| name.starts_with(one.from.as_str()) && one.seen.contains(&past.dot());
-        self.follow(name, self.0.iter().position(takes)?)
+        let first = self.0.iter().position(takes)?;
+        Some((self.0[first].at, self.follow(name, first)?))
     }
 
     /// What `name` is called now in each folder that had it and was moved before `time`.

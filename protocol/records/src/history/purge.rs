@@ -33,6 +33,7 @@ use super::walk::Walk;
 use crate::previewed::PreviewedWrites;
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
+use crate::sharing::history_access::HistoryAccess;
 
 /// The most timelines of a name that one round purges, which bounds the dots that it holds.
 const TIMELINES_A_ROUND: usize = 20;
@@ -75,6 +76,8 @@ pub struct Bounds {
     pub previewed: Option<Arc<PreviewedWrites>>,
     /// Past versions that these moves have taken out of the target folder stay, if the caller may read them there.
     pub moves: Arc<FolderMoves>,
+    /// Past versions that had moved out of this key's reach before it was made stay.
+    pub access: Option<Arc<HistoryAccess>>,
     /// Only the past versions that the moves have brought into the target folder. The names are their old ones.
     pub is_moved_in: bool,
     /// The versions are counted and checked, and nothing is changed.
@@ -324,6 +327,9 @@ impl Purge {
 
     /// Under a folder's old name, history may also have the versions of a later folder.
     fn is_in_target(&self, past: &PastVersion) -> bool {
+        if self.bounds.access.as_ref().is_some_and(|access| access.had_left_before_key(past)) {
+            return false;
+        }
         let Target::Folder(folder) = &self.request.target else { return true };
         match self.bounds.moves.present_name(past).filter(|name| self.caller.may(Right::Read, name)) {
             Some(name) => folder.contains(name.as_str()),

@@ -69,7 +69,7 @@ pub struct Participant {
     /// They see no version that ended before this time.
     #[n(3)]
     pub history_since: UnixMillis,
-    /// Orders a user's folders.
+    /// When they were added, or last changed without the permission to read. It orders a user's folders.
     #[n(4)]
     pub added_at: UnixMillis,
 }

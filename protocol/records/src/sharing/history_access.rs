@@ -4,13 +4,14 @@
 //! their folder had it. A plain key sees all history of the names that it may read. A guest, who comes by a link or to a
 //! public folder, sees no past version, and learns only of the changes since that was made.
 //!
-//! A folder that moves takes its history along. A key or member that comes later, and cannot read where the folder went, sees
-//! the old name's history only from their own start. The move's time would not do, since its files leave after it.
+//! A key or member does not see what was moved out of their reach before they came: a file's last version, or a folder with
+//! all its history.
 
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::access::{Caller, Grant, Key, Right};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
+use kepler_types::version::Version;
 
 use super::folder::NameSpan;
 use super::person::Person;
@@ -97,8 +98,8 @@ impl HistoryAccess {
         access
     }
 
-    /// Leaves out the folders that had moved out of reach before the caller's key was made, or before its user joined.
-    pub fn without_moved_folders(self, key: &Key, moves: FolderMoves) -> Self {
+    /// Leaves out what was moved out of reach before the caller's key was made, or before its user joined the folder.
+    pub fn without_earlier_moves(self, key: &Key, moves: FolderMoves) -> Self {
         let is_device = key.owner.as_ref().is_some_and(|owner| owner.is_device);
         Self { moves, key_made_at: if is_device { UnixMillis(0) } else { key.created_at }, ..self }
     }
@@ -115,15 +116,7 @@ impl HistoryAccess {
 
     /// Whether it sees a name's history from `time` on.
     pub fn reaches(&self, name: &Name, time: UnixMillis) -> bool {
-        let covers = |PresentName { span, joined_at }: &PresentName| {
-            span.contains(name) && span.since <= time && !self.had_moved_away(name, time, *joined_at)
-        };
-        let was_shared = |(guest, since): &(Caller, UnixMillis)| guest.may_list(name) && *since < time;
-        self.reads(name)
-            && !self.had_moved_away(name, time, self.key_made_at)
-            && (self.by_name.may(Right::Read, name)
-                || self.present.iter().any(covers)
-                || self.shared.iter().any(was_shared))
+        self.reaches_unless(name, time, |came_at| self.may_have_left(name, time, came_at))
     }
 
     /// Whether it may read a name, but not what happened to it at `time`.
@@ -143,8 +136,15 @@ impl HistoryAccess {
 
     /// Whether it sees a past version.
     pub fn sees(&self, past: &PastVersion) -> bool {
-        let name = &past.version.name;
-        self.reaches(name, past.ended_at()) || self.had(name, past.version.created_at, past.ended_at())
+        let Version { name, created_at, .. } = &past.version;
+        let had_left = |came_at| self.had_left(past, came_at);
+        self.reaches_unless(name, past.ended_at(), had_left)
+            || self.had_unless(name, *created_at, past.ended_at(), had_left)
+    }
+
+    /// Whether a past version was moved out of reach before the caller's key was made.
+    pub fn had_left_before_key(&self, past: &PastVersion) -> bool {
+        self.had_left(past, self.key_made_at)
     }
 
     /// Whether the last version of a name belongs in its trash: it was deleted, or moved to where the caller cannot look.
@@ -175,17 +175,54 @@ impl HistoryAccess {
 
     /// Whether a folder of the user, under a name that it no longer has, contained `name` between these times.
     pub fn had(&self, name: &Name, from: UnixMillis, to: UnixMillis) -> bool {
+        self.had_unless(name, from, to, |came_at| self.may_have_left(name, to, came_at))
+    }
+
+    /// `had_left` says whether the subject was out of reach already for a key or member that came at some time.
+    fn reaches_unless(&self, name: &Name, time: UnixMillis, had_left: impl Fn(UnixMillis) -> bool) -> bool {
+        let covers = |PresentName { span, joined_at }: &PresentName| {
+            span.contains(name) && span.since <= time && !had_left(*joined_at)
+        };
+        let was_shared = |(guest, since): &(Caller, UnixMillis)| guest.may_list(name) && *since < time;
+        self.reads(name)
+            && !had_left(self.key_made_at)
+            && (self.by_name.may(Right::Read, name)
+                || self.present.iter().any(covers)
+                || self.shared.iter().any(was_shared))
+    }
+
+    fn had_unless(
+        &self,
+        name: &Name,
+        from: UnixMillis,
+        to: UnixMillis,
+        had_left: impl Fn(UnixMillis) -> bool,
+    ) -> bool {
         self.vacated.iter().any(|FormerName { span, joined_at, .. }| {
             span.contains(name)
                 && span.since <= to
                 && Some(from) <= span.until
-                && !self.had_moved_away(name, to, self.key_made_at.max(*joined_at))
+                && !had_left(self.key_made_at.max(*joined_at))
         })
     }
 
-    /// Whether `name` at `time` may belong to a folder that moved out of the caller's reach before its access `began`.
-    fn had_moved_away(&self, name: &Name, time: UnixMillis, began: UnixMillis) -> bool {
-        time < began && self.moves.present_names(name, began).any(|present| !self.reads(&present))
+    /// Whether a version, or its folder, was moved before `came_at` to where the caller cannot read.
+    fn had_left(&self, past: &PastVersion, came_at: UnixMillis) -> bool {
+        if came_at <= past.version.created_at {
+            return false;
+        }
+        let left_alone = past.end().is_some_and(|end| match &end.why {
+            Why::Moved { name, .. } if end.at < came_at && !self.reads(name) => {
+                !self.moves.present_folder(name.as_str(), end.at).parse().is_ok_and(|now| self.reads(&now))
+            }
+            _ => false,
+        });
+        left_alone || self.moves.departure(past).is_some_and(|(at, now)| at < came_at && !self.reads(&now))
+    }
+
+    /// The same for whatever had `name` at `time`. A folder's files leave after its move begins, so no earlier time is safe.
+    fn may_have_left(&self, name: &Name, time: UnixMillis, came_at: UnixMillis) -> bool {
+        time < came_at && self.moves.present_names(name, came_at).any(|now| !self.reads(&now))
     }
 }
 

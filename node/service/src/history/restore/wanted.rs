@@ -173,6 +173,12 @@ impl WantedStates {
         if let Some(doubt) = trail.doubt_about_deleting(folder, point).or(unknown) {
             return Ok(Some(doubt));
         }
+        // The restore does not bring the file back under a name whose history the caller does not see.
+        let is_hidden =
+            |earlier: &PastVersion| earlier.ended_at() > self.moment.as_of.time && !self.access.sees(earlier);
+        if trail.names_at(point).next().is_some() && trail.versions().any(is_hidden) {
+            return Ok(Some(Doubt::MovedIn));
+        }
         if self.folder == Folder::ROOT {
             return Ok(None);
         }

@@ -133,11 +133,46 @@ async fn a_later_key_for_the_old_name_sees_nothing_of_the_folder_that_has_moved(
     assert_eq!(later.restore(json!({ "name": "app/" })).await, [1, 0, 0, 0, 0]);
     assert_eq!(gateway.node.names().await, ["app/stayed", "private/moved"]);
 
-    later.put("app/old/own", "own").await;
-    later.delete("app/old/own").await;
-    assert_eq!(later.names("/v1/trash?prefix=app/").await, ["app/old/own"]);
+    for scope in ["trash", "history", "all"] {
+        let lines =
+            later.lines("/v1/purge", json!({ "name": "app/old/", "scope": scope, "dry_run": true })).await;
+        assert!(!json!(lines).to_string().contains("app/old/deleted"), "{scope}: {lines:?}");
+        later.lines("/v1/purge", json!({ "name": "app/old/", "scope": scope })).await;
+    }
     api.move_folder("private/", "app/back/").await;
-    assert_eq!(later.names("/v1/trash?prefix=app/").await, ["app/back/deleted", "app/old/own"]);
+    assert_eq!(later.names("/v1/trash?prefix=app/").await, ["app/back/deleted"]);
+}
+
+#[tokio::test]
+async fn a_later_key_sees_the_trash_of_the_next_folder_but_no_file_that_has_moved_out() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("app/first", "first").await;
+    api.move_folder("app/", "archive/").await;
+    api.put("app/deleted", "deleted").await;
+    api.delete("app/deleted").await;
+    let secret = api.put("app/secret", "secret").await;
+    api.rename("app/secret", "private/secret").await;
+    instant().await;
+    let key = api.with_key("key", &["read"], "app/").await;
+    assert_eq!(key.names("/v1/trash?prefix=app/").await, ["app/deleted"]);
+    assert_eq!(key.get(&format!("/v1/files/app/secret?version={secret}")).await.status, 404);
+}
+
+#[tokio::test]
+async fn a_restore_keeps_a_file_that_came_from_a_folder_which_its_caller_does_not_see() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    for name in ["team/kept", "team/pay/list", "team/pay/report"] {
+        api.put(name, name).await;
+    }
+    let then = instant().await;
+    api.rename("team/pay/report", "team/report").await;
+    api.move_folder("team/pay/", "private/").await;
+    instant().await;
+    let key = api.with_key("key", &["read", "write"], "team/").await;
+    key.lines("/v1/restore", json!({ "name": "team/", "as_of": then })).await;
+    assert_eq!(gateway.node.names().await, ["private/list", "team/kept", "team/report"]);
 }
 
 #[tokio::test]
@@ -150,10 +185,14 @@ async fn a_later_member_sees_nothing_of_a_folder_that_has_moved_out() {
     assert!(gateway.by(OWNER, "PUT /v1/history", r#"{"keep_secs": 604800}"#).await.status < 300);
     assert_eq!(gateway.by(OWNER, "DELETE /v1/files/team/deleted", "").await.status, 204);
     let anna = gateway.add_user("anna", grants(&["read"], "team/")).await;
+    let cleo = gateway.add_user("cleo", grants(&["add"], "team/")).await;
     gateway.move_as(OWNER, "team/pay/", "private/").await;
     let ben = gateway.add_user("ben", grants(&["read"], "team/")).await;
+    let reads = json!({ "grants": grants(&["read"], "team/") });
+    assert!(gateway.by(OWNER, "PATCH /v1/users/cleo", reads.to_string()).await.status < 300);
     assert_eq!(trash(&anna).await, ["team/deleted", "team/pay/list"]);
     assert_eq!(trash(&ben).await, ["team/deleted"]);
+    assert_eq!(trash(&cleo).await, ["team/deleted"]);
 
     gateway.move_as(OWNER, "team/", "group/").await;
     assert_eq!(trash(&ben).await, ["group/deleted"]);

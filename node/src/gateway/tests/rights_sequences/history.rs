@@ -61,7 +61,7 @@ impl Model {
                 Some(member.user) == credential.user && file.folders.contains(&member.folder)
             };
             let is_near = self.may(id, Read, &file.name) != No || self.memberships.iter().any(is_member);
-            let by_time = self.key_came_in_time(id, &file.name, file.until);
+            let by_time = !self.missed_folder(id, self.key_made_at(id), &file.name, file.until);
             let is_in_reach = Verdict::of(is_near).min(by_time).max(Verdict::of(file.may_be_back));
             if id == TOKEN { Yes } else { all([is_in_reach, Either, credential.standing]) }
         });
@@ -95,6 +95,9 @@ impl Model {
         // A user's key may see what was deleted under a former name of its folder.
         let is_own_folder =
             |id: &FolderId| credential.followed.contains(id) || is_target(&self.folder_names[*id]);
+        let came_in_time = |came_at| {
+            !self.missed_file(id, came_at, removal).max(self.missed_folder(id, came_at, name, removal.at))
+        };
         let by_credential = match credential.kind {
             Kind::Token | Kind::Device | Kind::AllFilesKey => Yes,
             Kind::ListedKey if is_target(name) => Yes,
@@ -113,30 +116,31 @@ impl Model {
                     // "Only devices see the trash of a deleted folder."
                     let exists = self.folder(&self.folder_names[member.folder]) == Some(member.folder);
                     let by_kind = Verdict::of(exists || credential.kind == Kind::Device);
-                    all([by_time, by_kind, self.came_in_time(id, member.since, name, removal.at)])
+                    all([by_time, by_kind, came_in_time(member.since)])
                 })),
             _ => Yes,
         };
         // "A file that moves to a folder that you cannot read appears in your trash."
         let by_fate = removal.moved_to.as_ref().map_or(Yes, |to| (!self.may(id, Read, to)).min(Either));
-        all([
-            by_credential,
-            by_user,
-            by_fate,
-            self.key_came_in_time(id, name, removal.at),
-            credential.standing,
-        ])
+        all([by_credential, by_user, by_fate, came_in_time(self.key_made_at(id)), credential.standing])
     }
 
-    fn key_came_in_time(&self, id: CredentialId, name: &str, time: usize) -> Verdict {
+    /// When it came, if it is a key. A device sees what its user sees.
+    fn key_made_at(&self, id: CredentialId) -> usize {
         let credential = &self.credentials[id];
-        if credential.kind.is_key() { self.came_in_time(id, credential.made_at, name, time) } else { Yes }
+        if credential.kind.is_key() { credential.made_at } else { 0 }
     }
 
-    /// "Later keys and members see no earlier history under the old name, unless they may read the new one."
-    fn came_in_time(&self, id: CredentialId, came_at: usize, name: &str, time: usize) -> Verdict {
-        let earlier = self.folder_moves.iter().filter(|one| one.at < came_at && covers(&one.from, name));
-        let reads_all = all(earlier.map(|one| self.may(id, Read, &self.present_name(name, one.at))));
-        reads_all.max(Verdict::of(time > came_at))
+    /// "Keys and members do not see what was moved out of their reach before they came: a file's last version, ..."
+    fn missed_file(&self, id: CredentialId, came_at: usize, removal: &Removal) -> Verdict {
+        let Some(to) = removal.moved_to.as_ref().filter(|_| removal.at < came_at) else { return No };
+        !self.may(id, Read, to).max(self.may(id, Read, &self.present_name(to, removal.at + 1)))
+    }
+
+    /// "... or a folder with its history."
+    fn missed_folder(&self, id: CredentialId, came_at: usize, name: &str, time: usize) -> Verdict {
+        let has_moved =
+            self.folder_moves.iter().any(|one| (time..came_at).contains(&one.at) && covers(&one.from, name));
+        Verdict::of(has_moved).min(!self.may(id, Read, &self.present_name(name, time)))
     }
 }

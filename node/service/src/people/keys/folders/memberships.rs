@@ -203,6 +203,8 @@ impl SharedFolders {
             let member = folder.members.entry(user.clone()).or_default();
             if !member.has_access() {
                 member.clone_from(&newcomer);
+            } else if !member.reads() {
+                member.added_at = newcomer.added_at;
             }
             edit(member);
         })
