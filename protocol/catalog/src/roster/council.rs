@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use held::{
     ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, Contact, CurrentRoster, DATABASE, DECIDED,
-    FLOOR, KnownFloor, MARK, REMOVALS, load,
+    FLOOR, JOINING, KnownFloor, MARK, REMOVALS, load,
 };
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::node_id::NodeId;
@@ -155,6 +155,8 @@ pub struct Council {
     database: DatabaseId,
     /// Whether this process generated the database id, so that the database cannot be an older copy.
     drawn_here: bool,
+    /// Whether the database id has replaced another, and no roster that this node adopted has bound it.
+    is_joining: bool,
     mark: u64,
     /// By how much a transaction raises the mark.
     mark_step: u64,
@@ -198,6 +200,7 @@ impl Council {
             presence: Presence::new(config.node, config.forget_after, now),
             database: stored.unwrap_or(config.fresh_database),
             drawn_here: stored.is_none(),
+            is_joining: load(storage, JOINING)?.unwrap_or_default(),
             mark: stored_mark(storage)?,
             mark_step: 1,
             marked: false,

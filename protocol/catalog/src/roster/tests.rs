@@ -301,6 +301,25 @@ fn who_was_removed_without_hearing_of_it_returns_with_another_database() {
     }
 }
 
+/// The members may be admitting that id. Another one would leave them with a member that can never vote.
+#[test]
+fn a_rejoining_node_keeps_its_new_database_id_over_a_crash() {
+    for seed in seeds(10, 2) {
+        let mut world = cluster(seed, 4);
+        let removed = world.council(3).database();
+        world.crash(3);
+        world.run_until("it is removed", MINUTE * 2, |w| w.settled(&[0, 1, 2]));
+        world.start(3);
+        world.run_until("it asks to join", MINUTE, |w| w.council(3).database() != removed);
+        let joining = world.council(3).database();
+        assert!(!world.council(3).is_member(), "seed {seed}");
+        world.crash(3);
+        world.start(3);
+        world.run_until("it is a member again", MINUTE, |w| w.settled(&all(4)));
+        assert_eq!(world.council(3).database(), joining, "seed {seed}");
+    }
+}
+
 /// The absent member may have lost its disk, and the remaining one could then decide no roster.
 #[test]
 fn nobody_resigns_who_leaves_too_few_behind() {

@@ -6,7 +6,7 @@ use kepler_types::identity::DatabaseId;
 
 use super::held::{
     ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, CurrentRoster, DATABASE, DECIDED, FLOOR,
-    KnownFloor,
+    JOINING, KnownFloor,
 };
 use super::propose::MAX_WANTED;
 use super::{Bootstrap, Council, Event};
@@ -78,6 +78,10 @@ impl Council {
         self.confirmation = None;
         self.erase(storage, &[ACCEPTOR, FLOOR, CONFIRMATION])?;
         self.put(storage, DECIDED, &held.decided)?;
+        if self.is_joining && held.binds(&self.config.node, self.database) {
+            self.is_joining = false;
+            self.erase(storage, &[JOINING])?;
+        }
         // A confirmation belongs to the database, even if the node's key has changed.
         if held.floor.previous.binds(&self.config.node, self.database) {
             let confirmation =
@@ -125,6 +129,7 @@ impl Council {
         self.rng.seed(self.rng.get_seed() ^ self.now.as_micros());
         self.database = DatabaseId(self.rng.u128(..).to_be_bytes());
         self.drawn_here = true;
+        self.is_joining = true;
         self.proof.proved = false;
         self.confirmation = None;
         self.caught_up = None;
@@ -134,6 +139,7 @@ impl Council {
         self.end_removals(storage, &removals)?;
         let database = self.database;
         self.put(storage, DATABASE, &database)?;
+        self.put(storage, JOINING, &true)?;
         self.erase(storage, &[ACCEPTOR, CONFIRMATION, CAUGHT_UP])?;
         self.events.push_back(Event::DatabaseReplaced(database));
         Ok(())
@@ -203,7 +209,9 @@ impl Council {
         // A node that missed the roster that removed it has no confirmation.
         let confirmed = self.confirmation.as_ref().is_some_and(|c| c.database == self.database);
         let bound_before = confirmed || self.caught_up_number() > 0;
-        if removed && held.phase().floor && !self.presence.leaving() && (bound_before || !self.drawn_here) {
+        // The members may be admitting a new id while this node restarts. Another would cost them its vote.
+        let is_new = !bound_before && (self.drawn_here || self.is_joining);
+        if removed && held.phase().floor && !self.presence.leaving() && !is_new {
             self.replace_database(storage)?;
         }
         Ok(())

@@ -313,6 +313,7 @@ pub(super) struct KnownFloor {
 }
 
 pub(super) const DATABASE: &[u8] = b"database";
+pub(super) const JOINING: &[u8] = b"joining";
 pub(super) const DECIDED: &[u8] = b"decided";
 pub(super) const ACCEPTOR: &[u8] = b"acceptor";
 pub(super) const FLOOR: &[u8] = b"floor";
