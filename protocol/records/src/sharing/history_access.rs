@@ -80,7 +80,9 @@ impl HistoryAccess {
             if folder.exists() && (member.reads() || member.rights.contains(&Right::Get)) {
                 access.present.push(PresentName { span: limited(&folder.latest), joined_at });
             }
-            if !member.reads() || !is_device && !access.caller.may_all(Right::Read, name) {
+            // A permission on a deleted folder's name is one for the next folder of that name.
+            let is_key_for_it = folder.exists() && access.caller.may_all(Right::Read, name);
+            if !member.reads() || !is_device && !is_key_for_it {
                 continue;
             }
             let successor = match folder.exists() {

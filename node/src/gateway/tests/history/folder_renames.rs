@@ -200,6 +200,23 @@ async fn a_later_member_sees_nothing_of_a_folder_that_has_moved_out() {
 }
 
 #[tokio::test]
+async fn an_app_key_for_the_next_folder_of_a_name_sees_no_trash_of_the_deleted_one() {
+    let gateway = Gateway::owned(&["team/old"]).await;
+    assert!(gateway.by(OWNER, "PUT /v1/history", r#"{"keep_secs": 604800}"#).await.status < 300);
+    let ben = gateway.add_user("ben", grants(&["read"], "team/")).await;
+    assert!(gateway.by(OWNER, "DELETE /dav/team/", "").await.status < 300);
+    instant().await;
+    gateway.store("team/new", "new").await;
+    let reads = json!({ "grants": grants(&["read"], "team/") });
+    assert!(gateway.by(OWNER, "PATCH /v1/users/ben?keep_deleted=1", reads.to_string()).await.status < 300);
+    let key = gateway.made_by(&ben, "key", grants(&["read"], "team/")).await;
+    for (token, is_shown) in [(&ben, true), (&key, false)] {
+        let trash = gateway.by(token, "GET /v1/trash", "").await.json();
+        assert_eq!(items(&trash["files"]).iter().any(|file| file["name"] == "team/old"), is_shown, "{trash}");
+    }
+}
+
+#[tokio::test]
 async fn a_renamed_folder_is_listed_and_restored_as_it_was_before_the_rename() {
     for by_key in [false, true] {
         let gateway = gateway(Anonymous::None).await;
