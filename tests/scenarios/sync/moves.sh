@@ -145,6 +145,7 @@ store=kepler:shared/feed
 mkdir -p k/many
 seq 200 | split --lines 1 - k/many/
 once k
+key=$(key_for shared/feed/many/)
 cursor=$(api /v1/changes | jq --raw-output .cursor)
 api "/v1/changes?cursor=$cursor&wait=55" >first.json &
 kepler mv shared/feed/many shared/feed/moved
@@ -152,9 +153,11 @@ wait $!
 jq --exit-status '(.changes | length) == 402 or .moving == ["shared/feed/many/", "shared/feed/moved/"]' first.json >/dev/null
 api "/v1/changes?cursor=$cursor" |
   jq --exit-status '.moving == null and [.moved[] | .from, .to] == ["shared/feed/many/", "shared/feed/moved/"]' >/dev/null
-key=$(key_for shared/feed/many/)
 KEPLER_TOKEN=$key api "/v1/changes?cursor=$cursor" | jq --exit-status '.moved == null' >/dev/null
 ok 'the feed marks a move that it shows in part, and names the target only to those who may list it'
+key=$(key_for shared/feed/many/)
+KEPLER_TOKEN=$key refuses 410 api "/v1/changes?cursor=$cursor"
+ok 'the feed does not tell a later key which files were moved away'
 
 head -c 3M /dev/urandom | kepler put --quiet - shared/feed/trip/day/film
 follow k --bwlimit 1M
