@@ -7,6 +7,7 @@
 //! | `room_check`, `discards` | refusing uploads that do not fit the disks; giving back the room of refused writes |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
+//! | `visible_past` | the past versions that one caller sees |
 //! | `folder_moves` | the old names of folders, under which history has their files |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
 //! | `members`, `responder` | asking other members about themselves; answering their questions |
@@ -37,6 +38,7 @@ pub(crate) mod records;
 pub(crate) mod responder;
 pub(crate) mod room_check;
 pub(crate) mod timeline;
+pub(crate) mod visible_past;
 pub(crate) mod writer;
 
 use std::sync::Arc;
@@ -67,6 +69,7 @@ use self::recent::RecentActivity;
 pub use self::records::Records;
 pub use self::responder::Responder;
 pub(crate) use self::room_check::RoomCheck;
+pub(crate) use self::visible_past::VisiblePast;
 use self::writer::{Backend, SpaceAccounting};
 pub(crate) use self::writer::{Options, Role, Writer};
 use crate::{Config, Limits};

@@ -86,19 +86,17 @@ impl GuardedServices {
             return Ok(());
         }
         let access = self.history_access().await?;
-        if !access.reads(name) {
-            let is_visible = past.get(name, dot).await?.is_some_and(|past| access.sees(&past));
-            return is_visible.then_some(()).ok_or_else(|| ReadError::NotFound(name.into()));
-        }
-        if access.sees_all(name) {
-            return Ok(());
-        }
-        let is_visible = match names.version(name, dot, Consistency::Local).await {
-            Ok(_) => past.get(name, dot).await?.is_none_or(|past| access.sees(&past)),
-            Err(error) => {
-                let replaced = past.replaced(name).await?.into_iter().find(|one| one.dot == dot);
-                access.reaches(name, replaced.ok_or(error)?.gone_at)
-            }
+        let is_visible = match past.get(name, dot).await? {
+            Some(version) => past.visible_to(&access).sees(&version).await?,
+            None if !access.reads(name) => false,
+            None if access.sees_all(name) => true,
+            None => match names.version(name, dot, Consistency::Local).await {
+                Ok(_) => true,
+                Err(error) => {
+                    let replaced = past.replaced(name).await?.into_iter().find(|one| one.dot == dot);
+                    access.reaches(name, replaced.ok_or(error)?.gone_at)
+                }
+            },
         };
         is_visible.then_some(()).ok_or_else(|| ReadError::NotFound(name.into()))
     }
@@ -159,14 +157,19 @@ impl GuardedServices {
         }
         let Services { past, files, .. } = &*self.services;
         self.services.names.check_caught_up()?;
-        let mut replaced = if self.caller.sees_history() {
+        let replaced = if self.caller.sees_history() {
             past.replaced(name).await?
         } else {
             past.within_grace(name).await?
         };
         let access = self.history_access().await?;
-        replaced.retain(|one| access.reaches(name, one.gone_at));
-        files.earlier(name, replaced).await
+        let mut visible = Vec::new();
+        for one in replaced {
+            if !past.visible_to(&access).hides(name, one.dot, one.gone_at).await? {
+                visible.push(one);
+            }
+        }
+        files.earlier(name, visible).await
     }
 
     /// Checks that the caller has anything to do with the names that begin with `prefix`, and catches up.
@@ -193,7 +196,7 @@ impl GuardedServices {
         let reader = &self.services.history_reader;
         let access = self.history_access().await?;
         let trail = match follow {
-            true => Some(reader.trail(name, &access).await?),
+            true => Some(self.services.past.visible_to(&access).trail(name).await?),
             false => None,
         };
         let mut page = match reader.versions(name, after, limit, trail.as_ref(), &access).await {

@@ -8,7 +8,6 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::object_lock::{VersionKey, VersionState};
 use kepler_records::history::object_version::{Entry, Part, VersionId, Versioning};
-use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
@@ -52,11 +51,13 @@ impl GuardedServices {
         }
         // Only a majority can say that a version is still the current one.
         let least = if self.caller.sees_history() { least } else { Consistency::Majority };
-        let found = self.services.chains.find(name, versioning, id, least).await?;
+        let Some(entry) = self.services.chains.find(name, versioning, id, least).await? else {
+            return Ok(None);
+        };
         let access = self.history_access().await?;
-        let found = found.filter(|entry| is_shown(&access, name, entry));
-        let is_current = |entry: &Entry| entry.is_latest() && !entry.is_marker();
-        Ok(found.filter(|entry| self.caller.sees_history() || is_current(entry)))
+        let is_shown = self.services.past.visible_to(&access).shows(name, &entry).await?;
+        let is_current = entry.is_latest() && !entry.is_marker();
+        Ok((is_shown && (self.caller.sees_history() || is_current)).then_some(entry))
     }
 
     /// The delete marker that hides a name, as far as this node knows.
@@ -73,7 +74,7 @@ impl GuardedServices {
             return Ok(None);
         };
         let access = self.history_access().await?;
-        Ok(is_shown(&access, name, &marker).then_some(marker))
+        Ok(self.services.past.visible_to(&access).shows(name, &marker).await?.then_some(marker))
     }
 
     /// The lock and tags of a version, if they were changed since it was written.
@@ -102,7 +103,7 @@ impl GuardedServices {
         let access = self.history_access().await?;
         self.services
             .chains
-            .list(query, versioning, &ranges, may_list, |name, entry| is_shown(&access, name, entry))
+            .list(query, versioning, &ranges, may_list, self.services.past.visible_to(&access))
             .await
     }
 
@@ -157,17 +158,13 @@ impl GuardedServices {
             return Ok(());
         }
         for id in ids {
-            let found = self.services.chains.find(name, versioning, *id, Consistency::Majority).await?;
-            if found.is_some_and(|entry| !is_shown(&access, name, &entry)) {
+            if let Some(entry) =
+                self.services.chains.find(name, versioning, *id, Consistency::Majority).await?
+                && !self.services.past.visible_to(&access).shows(name, &entry).await?
+            {
                 return Err(self.denied(name));
             }
         }
         Ok(())
     }
-}
-
-/// Whether an entry belongs to the caller's folder, and not to an earlier one of that name.
-fn is_shown(access: &HistoryAccess, name: &Name, entry: &Entry) -> bool {
-    let ended_at = if entry.is_marker() { Some(entry.created_at) } else { entry.noncurrent_since };
-    ended_at.is_none_or(|time| !access.begins_after(name, time))
 }

@@ -263,9 +263,14 @@ impl HistoryReader {
             history.past = self.recently_replaced(&history).await?;
         }
         let found = history.past.len();
-        let mut is_visible = history.past.iter().map(|past| access.sees(past));
-        history.learned_at.retain(|_| is_visible.next().unwrap_or(false));
-        history.past.retain(|past| access.sees(past));
+        for at in (0..found).rev() {
+            if !self.past.visible_to(access).sees(&history.past[at]).await? {
+                history.past.remove(at);
+                if at < history.learned_at.len() {
+                    history.learned_at.remove(at);
+                }
+            }
+        }
         // What is older than a hidden version is hidden too.
         history.more &= history.past.len() == found;
         if !access.reads(name) {
@@ -394,11 +399,6 @@ impl HistoryReader {
         self.past.has_seen(seen).await
     }
 
-    /// The versions that the files of a name had under earlier names, as far as `access` sees them.
-    pub async fn trail(&self, name: &Name, access: &HistoryAccess) -> Result<Trail, ReadError> {
-        self.past.trail(name, |past| access.sees(past)).await
-    }
-
     /// What a name held at `moment`.
     pub async fn state_at(&self, name: &Name, moment: &Moment) -> Result<State, ReadError> {
         self.select(&self.past.of_name(name, Select::All, None, MAX_BATCH).await?, moment).await
@@ -409,16 +409,17 @@ impl HistoryReader {
         let NameHistory { name, live, past, .. } = newest;
         let access = &moment.access;
         let state = self.select_unrestricted(newest, moment).await?;
-        if access.sees_all(name) {
+        if access.is_complete() || past.is_empty() && access.sees_all(name) {
             return Ok(state);
         }
-        if live.is_empty() && !past.iter().any(|past| access.sees(past)) {
+        let visible = self.past.visible_to(access);
+        if live.is_empty() && !visible.sees_any(past).await? {
             return Ok(State::default());
         }
         let is_visible = match &state.version {
             None => true,
             Some(version) if live.contains(version) => access.reads(name),
-            Some(version) => self.past.get(name, version.dot).await?.is_some_and(|past| access.sees(&past)),
+            Some(version) => visible.get(name, version.dot).await?.is_some(),
         };
         // With a doubt, a restore does not delete the present file.
         Ok(if is_visible { state } else { State { version: None, doubt: Some(Doubt::Forgotten) } })

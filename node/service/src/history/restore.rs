@@ -393,7 +393,8 @@ impl Restorer {
         access: &HistoryAccess,
     ) -> Result<(Version, Option<Doubt>), HistoryError> {
         let NameHistory { name, live, past, .. } = history;
-        let trail = self.reader.trail(name, access).await?;
+        let visible = self.past.visible_to(access);
+        let trail = visible.trail(name).await?;
         let exactly = |version| State { version, doubt: None };
         let (state, missing) = match (version, moment) {
             (Some(dot), _) => {
@@ -401,12 +402,7 @@ impl Restorer {
                     live.iter().chain(past.iter().chain(trail.versions()).map(|record| &record.version));
                 let wanted = match recent.find(|version| version.dot == dot) {
                     Some(version) => Some(version.clone()),
-                    None => self
-                        .past
-                        .get(name, dot)
-                        .await?
-                        .filter(|past| access.sees(past))
-                        .map(|record| record.version),
+                    None => visible.get(name, dot).await?.map(|record| record.version),
                 };
                 (exactly(wanted), format!("has no version {dot}"))
             }

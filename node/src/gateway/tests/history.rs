@@ -5,6 +5,7 @@ mod confirming;
 mod folder_renames;
 mod inexact;
 mod limits;
+mod moved_out;
 mod privacy;
 mod renames;
 mod undoing;

@@ -4,8 +4,8 @@
 //! their folder had it. A plain key sees all history of the names that it may read. A guest, who comes by a link or to a
 //! public folder, sees no past version, and learns only of the changes since that was made.
 //!
-//! A key or member does not see what was moved out of their reach before they came: a file's last version, or a folder with
-//! all its history.
+//! A key or member does not see what was moved out of their reach before they came: a file or a folder, with all its
+//! history.
 
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::access::{Caller, Grant, Key, Right};
@@ -131,15 +131,27 @@ impl HistoryAccess {
         self.caller.may_list(name) && self.reaches(name, time)
     }
 
-    /// Whether it sees all history of a name.
+    /// Whether it sees a name's history from its beginning, apart from single files that were moved out.
     pub fn sees_all(&self, name: &Name) -> bool {
         self.reaches(name, UnixMillis(0))
     }
 
-    /// Whether it sees a past version.
+    /// Whether it sees a past version, as far as that version itself shows. Content also needs [`Self::sees_after`].
     pub fn sees(&self, past: &PastVersion) -> bool {
+        self.sees_after(past, &[])
+    }
+
+    /// Whether the caller's key was made, or its user joined a folder, after `time`. If not, no move hides what ended then.
+    pub fn came_after(&self, time: UnixMillis) -> bool {
+        let present = self.present.iter().map(|name| name.joined_at);
+        let vacated = self.vacated.iter().map(|name| name.joined_at);
+        present.chain(vacated).chain([self.key_made_at]).any(|came_at| time < came_at)
+    }
+
+    /// Whether it sees a past version whose file has made `later_moves`, each given as the version that it ended.
+    pub fn sees_after(&self, past: &PastVersion, later_moves: &[PastVersion]) -> bool {
         let Version { name, created_at, .. } = &past.version;
-        let had_left = |came_at| self.had_left(past, came_at);
+        let had_left = |came_at| later_moves.iter().chain([past]).any(|one| self.had_left(one, came_at));
         self.reaches_unless(name, past.ended_at(), had_left)
             || self.had_unless(name, *created_at, past.ended_at(), had_left)
     }

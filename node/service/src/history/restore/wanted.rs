@@ -13,7 +13,7 @@ use kepler_records::history::folder_moves::{FolderMoves, FormerPrefix};
 use kepler_records::history::undo::{NameVersions, Undo, UndoVerdict};
 use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_store::{NameHistory, Select};
-use kepler_types::access::CallerId;
+use kepler_types::access::{Caller, CallerId};
 use kepler_types::name::Name;
 use kepler_types::version::{Version, head};
 use tokio::sync::OnceCell;
@@ -118,7 +118,7 @@ impl WantedStates {
         if verdict != UndoVerdict::Added {
             return Ok(verdict);
         }
-        let trail = self.reader.trail(&history.name, &self.access).await?;
+        let trail = self.past.visible_to(&self.access).trail(&history.name).await?;
         let earlier: BTreeSet<Name> =
             trail.versions().filter_map(|it| self.present_name(&it.version.name)).collect();
         let mut sources = Vec::new();
@@ -140,7 +140,7 @@ impl WantedStates {
             let is_before_move = |past: &PastVersion| self.moves.present_name(past).as_ref() == Some(&name);
             versions.past.extend(earlier.into_iter().filter(is_before_move));
         }
-        versions.past.retain(|past| self.access.sees(past));
+        versions.past = self.past.visible_to(&self.access).filter(versions.past).await?;
         Ok(versions)
     }
 
@@ -163,7 +163,7 @@ impl WantedStates {
         let NameHistory { name, live, past, more, .. } = history;
         let point = &self.moment.point;
         let folder = &self.folder_then();
-        let trail = self.past.trail(name, |_| true).await?;
+        let trail = self.past.visible_to(&HistoryAccess::by_name(Caller::root())).trail(name).await?;
         let first = match head(live) {
             Some(head) if *more => self.past.get(name, head.file()).await?,
             _ => None,

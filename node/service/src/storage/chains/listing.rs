@@ -8,6 +8,7 @@ use kepler_store::Select;
 use kepler_types::name::Name;
 
 use super::Chains;
+use crate::storage::VisiblePast;
 use crate::{ListQuery, ReadError};
 
 /// Names that are read from the database at a time.
@@ -70,14 +71,14 @@ impl VersionPage {
 
 impl Chains {
     /// A page of the names that begin with one of `ranges`, which are sorted, and that `may_list` accepts. The versions of a name
-    /// end before the first that fails `is_shown`.
+    /// end before the first that is not `visible`.
     pub async fn list(
         &self,
         query: &VersionQuery,
         versioning: &Versioning,
         ranges: &[&str],
         may_list: impl Fn(&Name) -> bool,
-        is_shown: impl Fn(&Name, &Entry) -> bool,
+        visible: VisiblePast<'_>,
     ) -> Result<VersionPage, ReadError> {
         self.sync().await?;
         let mut page = VersionPage::default();
@@ -90,7 +91,7 @@ impl Chains {
             && may_list(&name)
         {
             let chain = self.local_chain(&name, versioning, Part { ids: &[id], length: limit + 1 }).await?;
-            page.extend(&name, leading(chain.after(id), |entry| is_shown(&name, entry)), limit);
+            page.extend(&name, leading(&name, chain.after(id), visible).await?, limit);
         }
         let mut cursor = listed.clone();
         let mut examined = 0;
@@ -123,7 +124,7 @@ impl Chains {
                     let part = Part { ids: &[], length: if is_folded { 1 } else { limit + 1 } };
                     let chain = self.chain_of(history, &states, versioning, part).await?;
                     previous = (row.to_owned(), chain.entries().last().map(|entry| entry.id));
-                    let entries = leading(chain.entries(), |entry| is_shown(&name, entry));
+                    let entries = leading(&name, chain.entries(), visible).await?;
                     if !is_folded {
                         page.extend(&name, entries, limit);
                     } else if !entries.is_empty() {
@@ -139,7 +140,16 @@ impl Chains {
     }
 }
 
-/// The entries before the first that `accepts` refuses.
-fn leading(entries: &[Entry], accepts: impl Fn(&Entry) -> bool) -> &[Entry] {
-    &entries[..entries.iter().take_while(|entry| accepts(entry)).count()]
+/// The entries before the first that is not `visible`.
+async fn leading<'a>(
+    name: &Name,
+    entries: &'a [Entry],
+    visible: VisiblePast<'_>,
+) -> Result<&'a [Entry], ReadError> {
+    for (at, entry) in entries.iter().enumerate() {
+        if !visible.shows(name, entry).await? {
+            return Ok(&entries[..at]);
+        }
+    }
+    Ok(entries)
 }

@@ -131,13 +131,13 @@ impl Model {
         if credential.kind.is_key() { credential.made_at } else { 0 }
     }
 
-    /// "Keys and members do not see what was moved out of their reach before they came: a file's last version, ..."
+    /// "Keys and members do not see what was moved out of their reach before they came".
     fn missed_file(&self, id: CredentialId, came_at: usize, removal: &Removal) -> Verdict {
         let Some(to) = removal.moved_to.as_ref().filter(|_| removal.at < came_at) else { return No };
         !self.may(id, Read, to).max(self.may(id, Read, &self.present_name(to, removal.at + 1)))
     }
 
-    /// "... or a folder with its history."
+    /// The same for the history of a folder.
     fn missed_folder(&self, id: CredentialId, came_at: usize, name: &str, time: usize) -> Verdict {
         let has_moved =
             self.folder_moves.iter().any(|one| (time..came_at).contains(&one.at) && covers(&one.from, name));
