@@ -41,6 +41,16 @@ anna restore -r Family/
 ben_reads Family/a
 ok 'a file that is moved out of sight is in the trash'
 
+lab_key() { new_token '{"grants": [{"right": "read", "on": "Lab/"}]}'; }
+put Lab/pay
+before=$(date --utc +%FT%T.%3NZ)
+put Lab/pay
+earlier_key=$(lab_key)
+kepler mv Lab/pay Office/pay
+[ "$(request "$earlier_key" GET "v1/files/Lab/pay?as_of=$before")" = pay ]
+refuses 404 request "$(lab_key)" GET "v1/files/Lab/pay?as_of=$before"
+ok 'a later key gets no earlier version of such a file'
+
 put anna/Trip/photo anna/Trip/blurred
 anna rm anna/Trip/blurred
 anna access anna/Trip/ --read ben
