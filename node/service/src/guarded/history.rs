@@ -163,13 +163,14 @@ impl GuardedServices {
             past.within_grace(name).await?
         };
         let access = self.history_access().await?;
-        let mut visible = Vec::new();
+        let mut visible = past.visible_to(&access);
+        let mut shown = Vec::new();
         for one in replaced {
-            if !past.visible_to(&access).hides(name, one.dot, one.gone_at).await? {
-                visible.push(one);
+            if !visible.hides(name, one.dot, one.gone_at).await? {
+                shown.push(one);
             }
         }
-        files.earlier(name, visible).await
+        files.earlier(name, shown).await
     }
 
     /// Checks that the caller has anything to do with the names that begin with `prefix`, and catches up.

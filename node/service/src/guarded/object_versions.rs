@@ -8,11 +8,12 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::object_lock::{VersionKey, VersionState};
 use kepler_records::history::object_version::{Entry, Part, VersionId, Versioning};
+use kepler_records::history::timeline::MAX_PAST_VERSIONS;
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
 use super::GuardedServices;
-use crate::{ReadError, Removal, VersionPage, VersionQuery, WriteError};
+use crate::{ReadError, Removal, Select, VersionPage, VersionQuery, WriteError};
 
 impl GuardedServices {
     /// The settings of the bucket that `name` is in, without asking other members.
@@ -101,10 +102,7 @@ impl GuardedServices {
         };
         let may_list = |name: &Name| self.caller.sees_history() && self.caller.may_list(name);
         let access = self.history_access().await?;
-        self.services
-            .chains
-            .list(query, versioning, &ranges, may_list, self.services.past.visible_to(&access))
-            .await
+        self.services.chains.list(query, versioning, &ranges, may_list, &access).await
     }
 
     /// Hides a name behind a delete marker, and returns the marker's id.
@@ -154,13 +152,14 @@ impl GuardedServices {
         ids: &[VersionId],
     ) -> Result<(), WriteError> {
         let access = self.history_access().await?;
-        if access.sees_all(name) {
+        let mut visible = self.services.past.visible_to(&access);
+        if visible.sees_all(&self.services.past.of_name(name, Select::All, None, MAX_PAST_VERSIONS).await?) {
             return Ok(());
         }
         for id in ids {
             if let Some(entry) =
                 self.services.chains.find(name, versioning, *id, Consistency::Majority).await?
-                && !self.services.past.visible_to(&access).shows(name, &entry).await?
+                && !visible.shows(name, &entry).await?
             {
                 return Err(self.denied(name));
             }

@@ -263,8 +263,9 @@ impl HistoryReader {
             history.past = self.recently_replaced(&history).await?;
         }
         let found = history.past.len();
+        let mut visible = self.past.visible_to(access);
         for at in (0..found).rev() {
-            if !self.past.visible_to(access).sees(&history.past[at]).await? {
+            if !visible.sees(&history.past[at]).await? {
                 history.past.remove(at);
                 if at < history.learned_at.len() {
                     history.learned_at.remove(at);
@@ -409,10 +410,10 @@ impl HistoryReader {
         let NameHistory { name, live, past, .. } = newest;
         let access = &moment.access;
         let state = self.select_unrestricted(newest, moment).await?;
-        if access.is_complete() || past.is_empty() && access.sees_all(name) {
+        let mut visible = self.past.visible_to(access);
+        if visible.sees_all(newest) {
             return Ok(state);
         }
-        let visible = self.past.visible_to(access);
         if live.is_empty() && !visible.sees_any(past).await? {
             return Ok(State::default());
         }

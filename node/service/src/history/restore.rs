@@ -393,7 +393,7 @@ impl Restorer {
         access: &HistoryAccess,
     ) -> Result<(Version, Option<Doubt>), HistoryError> {
         let NameHistory { name, live, past, .. } = history;
-        let visible = self.past.visible_to(access);
+        let mut visible = self.past.visible_to(access);
         let trail = visible.trail(name).await?;
         let exactly = |version| State { version, doubt: None };
         let (state, missing) = match (version, moment) {

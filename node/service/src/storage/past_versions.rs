@@ -13,7 +13,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::wire::{MAX_REPLACED, Replaced};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
-use kepler_catalog::history::{End, Fate, MAX_ENDED, PastVersion, Position, Why};
+use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Position};
 use kepler_catalog::seen::Seen;
 use kepler_records::history::trail::{MAX_MOVES, Need};
 use kepler_store::{HistoryPage, NameHistory, PastUsage, Select, Store};
@@ -31,9 +31,6 @@ use crate::{ListQuery, ReadError, WriteError};
 
 /// Endings that one call writes at the same time.
 const ENDINGS_AT_ONCE: usize = 4;
-
-/// Past versions that are read at a time in the search for a file's last one.
-const VERSIONS_AT_ONCE: usize = 32;
 
 /// Catching up with a majority fails once this many attempts in a row, over at least this time, have brought nothing. One
 /// attempt may fail because a member is busy, and takes seconds on a slow link.
@@ -177,42 +174,6 @@ impl Past {
                 self.of_name(&name, Select::All, Some(before), limit).await?.past
             }
         })
-    }
-
-    /// The identity of the file to which a move wrote the version `arrival`. A move over a file takes on that file's.
-    pub(crate) async fn file_of(&self, name: &Name, arrival: Dot) -> Result<Dot, ReadError> {
-        Ok(self.get(name, arrival).await?.map_or(arrival, |past| past.version.file()))
-    }
-
-    /// The latest past version of `name` with the identity `file`.
-    pub(crate) async fn last_of_file(
-        &self,
-        name: &Name,
-        file: Dot,
-    ) -> Result<Option<PastVersion>, ReadError> {
-        let mut before = None;
-        loop {
-            let page = self.of_name(name, Select::All, before, VERSIONS_AT_ONCE).await?;
-            before = page.past.last().filter(|_| page.more).map(PastVersion::position);
-            let last = page.past.into_iter().find(|past| past.version.file() == file);
-            if last.is_some() || before.is_none() {
-                return Ok(last);
-            }
-        }
-    }
-
-    /// The first [`MAX_MOVES`] moves of a file from its version `past` on, each as the version that it ended.
-    pub(crate) async fn later_moves(&self, past: &PastVersion) -> Result<Vec<PastVersion>, ReadError> {
-        let mut moves = Vec::new();
-        let (mut name, mut file) = (past.version.name.clone(), past.version.file());
-        while moves.len() < MAX_MOVES
-            && let Some(last) = self.last_of_file(&name, file).await?
-            && let Some(End { why: Why::Moved { name: next, dot }, .. }) = last.end()
-        {
-            (name, file) = (next.clone(), self.file_of(next, *dot).await?);
-            moves.push(last);
-        }
-        Ok(moves)
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.

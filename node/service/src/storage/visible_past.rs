@@ -1,9 +1,11 @@
 //! The past versions that one caller sees, given where their files were moved later.
 
 use kepler_catalog::history::PastVersion;
+use kepler_records::history::as_of::was_moved;
 use kepler_records::history::object_version::Entry;
-use kepler_records::history::trail::Trail;
+use kepler_records::history::trail::{MAX_VERSIONS, Onward, Trail};
 use kepler_records::sharing::history_access::HistoryAccess;
+use kepler_store::{NameHistory, Select};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
@@ -11,28 +13,42 @@ use kepler_types::version::Dot;
 use super::Past;
 use crate::ReadError;
 
-/// Reads the moves that [`HistoryAccess`] needs for its decisions.
-#[derive(Clone, Copy)]
+/// Reads the moves that [`HistoryAccess`] needs for its decisions. It remembers them, so use one for each name of a listing.
 pub struct VisiblePast<'a> {
     past: &'a Past,
     access: &'a HistoryAccess,
+    onward: Onward,
 }
 
 impl Past {
-    pub(crate) const fn visible_to<'a>(&'a self, access: &'a HistoryAccess) -> VisiblePast<'a> {
-        VisiblePast { past: self, access }
+    pub(crate) fn visible_to<'a>(&'a self, access: &'a HistoryAccess) -> VisiblePast<'a> {
+        VisiblePast { past: self, access, onward: Onward::default() }
     }
 }
 
 impl VisiblePast<'_> {
-    pub async fn sees(self, past: &PastVersion) -> Result<bool, ReadError> {
-        let Self { access, .. } = self;
-        Ok(access.sees(past)
-            && (!access.came_after(past.ended_at())
-                || access.sees_after(past, &Box::pin(self.past.later_moves(past)).await?)))
+    /// Whether the newest versions of a name prove that the caller sees all of them.
+    pub fn sees_all(&self, NameHistory { name, past, more, .. }: &NameHistory) -> bool {
+        let may_have_left = |past: &PastVersion| was_moved(past) && self.access.came_after(past.ended_at());
+        let may_have_older = *more && self.access.came_after(UnixMillis(0));
+        self.access.sees_all(name) && !may_have_older && !past.iter().any(may_have_left)
     }
 
-    pub async fn sees_any(self, versions: &[PastVersion]) -> Result<bool, ReadError> {
+    pub async fn sees(&mut self, past: &PastVersion) -> Result<bool, ReadError> {
+        if !self.access.came_after(past.ended_at()) {
+            return Ok(self.access.sees(past));
+        }
+        loop {
+            let name = match self.onward.moves(past) {
+                Ok(moves) => return Ok(self.access.sees_after(past, &moves)),
+                Err(name) => name.clone(),
+            };
+            let history = self.past.of_name(&name, Select::All, None, MAX_VERSIONS).await?;
+            self.onward.supply(name, history.past);
+        }
+    }
+
+    pub async fn sees_any(&mut self, versions: &[PastVersion]) -> Result<bool, ReadError> {
         for past in versions {
             if self.sees(past).await? {
                 return Ok(true);
@@ -42,7 +58,7 @@ impl VisiblePast<'_> {
     }
 
     /// Those of `versions` that the caller sees.
-    pub async fn filter(self, versions: Vec<PastVersion>) -> Result<Vec<PastVersion>, ReadError> {
+    pub async fn filter(&mut self, versions: Vec<PastVersion>) -> Result<Vec<PastVersion>, ReadError> {
         let mut visible = Vec::new();
         for past in versions {
             if self.sees(&past).await? {
@@ -53,7 +69,7 @@ impl VisiblePast<'_> {
     }
 
     /// The past version of a version of `name`, if the caller sees it.
-    pub async fn get(self, name: &Name, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
+    pub async fn get(&mut self, name: &Name, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
         Ok(match self.past.get(name, dot).await? {
             Some(past) if self.sees(&past).await? => Some(past),
             _ => None,
@@ -61,7 +77,7 @@ impl VisiblePast<'_> {
     }
 
     /// Whether the caller may read a name, but not a version that ended at `ended_at`. It need not have left a past version.
-    pub async fn hides(self, name: &Name, dot: Dot, ended_at: UnixMillis) -> Result<bool, ReadError> {
+    pub async fn hides(&mut self, name: &Name, dot: Dot, ended_at: UnixMillis) -> Result<bool, ReadError> {
         if self.access.reads(name)
             && self.access.came_after(ended_at)
             && let Some(past) = self.past.get(name, dot).await?
@@ -73,17 +89,18 @@ impl VisiblePast<'_> {
     }
 
     /// Whether an S3 version or delete marker is shown.
-    pub async fn shows(self, name: &Name, entry: &Entry) -> Result<bool, ReadError> {
+    pub async fn shows(&mut self, name: &Name, entry: &Entry) -> Result<bool, ReadError> {
         let ended_at = if entry.is_marker() { Some(entry.created_at) } else { entry.noncurrent_since };
         let Some(ended_at) = ended_at else { return Ok(true) };
         Ok(!self.hides(name, entry.subject(), ended_at).await?)
     }
 
     /// The versions that the files of a name had under earlier names.
-    pub async fn trail(self, name: &Name) -> Result<Trail, ReadError> {
+    pub async fn trail(&mut self, name: &Name) -> Result<Trail, ReadError> {
         let mut trail = Trail::to(name.clone());
         while let Some(need) = trail.need() {
-            trail.supply(self.filter(self.past.for_trail(need).await?).await?, |_| true);
+            let found = self.past.for_trail(need).await?;
+            trail.supply(self.filter(found).await?, |_| true);
         }
         Ok(trail)
     }

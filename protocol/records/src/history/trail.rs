@@ -3,6 +3,8 @@
 //! A past version stays under the name that it had, and its end says where the file went. A [`Trail`] gathers those that lead
 //! to one name. It reads nothing itself: the caller answers each [`Need`].
 
+mod onward;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version, head};
 
+pub use self::onward::Onward;
 use super::as_of::{Doubt, Point, follows, is_same_file, was_moved};
 use super::{Folder, MINUTE, later};
 

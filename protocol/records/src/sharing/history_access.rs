@@ -149,11 +149,10 @@ impl HistoryAccess {
     }
 
     /// Whether it sees a past version whose file has made `later_moves`, each given as the version that it ended.
-    pub fn sees_after(&self, past: &PastVersion, later_moves: &[PastVersion]) -> bool {
-        let Version { name, created_at, .. } = &past.version;
-        let had_left = |came_at| later_moves.iter().chain([past]).any(|one| self.had_left(one, came_at));
-        self.reaches_unless(name, past.ended_at(), had_left)
-            || self.had_unless(name, *created_at, past.ended_at(), had_left)
+    pub fn sees_after(&self, past: &PastVersion, later_moves: &[&PastVersion]) -> bool {
+        self.sees_unless(past, |came_at| {
+            self.had_left(past, came_at) || later_moves.iter().any(|moved| self.left_alone(moved, came_at))
+        })
     }
 
     /// Whether a past version was moved out of reach before the caller's key was made.
@@ -167,7 +166,12 @@ impl HistoryAccess {
         let is_gone = match &end.why {
             Why::Replaced => false,
             Why::Deleted => true,
-            Why::Moved { name, .. } => !self.caller.may_list(name) && !self.had(name, end.at, end.at),
+            // Who came after the move has lost nothing.
+            Why::Moved { name, .. } => {
+                !self.caller.may_list(name)
+                    && !self.had(name, end.at, end.at)
+                    && self.sees_unless(last, |came_at| end.at < came_at)
+            }
         };
         is_gone && self.sees(last)
     }
@@ -193,6 +197,12 @@ impl HistoryAccess {
     }
 
     /// `had_left` says whether the subject was out of reach already for a key or member that came at some time.
+    fn sees_unless(&self, past: &PastVersion, had_left: impl Fn(UnixMillis) -> bool) -> bool {
+        let Version { name, created_at, .. } = &past.version;
+        self.reaches_unless(name, past.ended_at(), &had_left)
+            || self.had_unless(name, *created_at, past.ended_at(), &had_left)
+    }
+
     fn reaches_unless(&self, name: &Name, time: UnixMillis, had_left: impl Fn(UnixMillis) -> bool) -> bool {
         let covers = |PresentName { span, joined_at }: &PresentName| {
             span.contains(name) && span.since <= time && !had_left(*joined_at)
@@ -222,16 +232,19 @@ impl HistoryAccess {
 
     /// Whether a version, or its folder, was moved before `came_at` to where the caller cannot read.
     fn had_left(&self, past: &PastVersion, came_at: UnixMillis) -> bool {
-        if came_at <= past.version.created_at {
-            return false;
-        }
-        let left_alone = past.end().is_some_and(|end| match &end.why {
+        past.version.created_at < came_at
+            && (self.left_alone(past, came_at)
+                || self.moves.departure(past).is_some_and(|(at, now)| at < came_at && !self.reads(&now)))
+    }
+
+    /// The same for the move that ended a version.
+    fn left_alone(&self, past: &PastVersion, came_at: UnixMillis) -> bool {
+        past.end().is_some_and(|end| match &end.why {
             Why::Moved { name, .. } if end.at < came_at && !self.reads(name) => {
                 !self.moves.present_folder(name.as_str(), end.at).parse().is_ok_and(|now| self.reads(&now))
             }
             _ => false,
-        });
-        left_alone || self.moves.departure(past).is_some_and(|(at, now)| at < came_at && !self.reads(&now))
+        })
     }
 
     /// The same for whatever had `name` at `time`. A folder's files leave after its move begins, so no earlier time is safe.

@@ -4,6 +4,7 @@
 //! without a delimiter, and the rest of a prefix is skipped once it is listed.
 
 use kepler_records::history::object_version::{Entry, Part, VersionId, Versioning};
+use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_store::Select;
 use kepler_types::name::Name;
 
@@ -71,14 +72,14 @@ impl VersionPage {
 
 impl Chains {
     /// A page of the names that begin with one of `ranges`, which are sorted, and that `may_list` accepts. The versions of a name
-    /// end before the first that is not `visible`.
+    /// end before the first that `access` does not see.
     pub async fn list(
         &self,
         query: &VersionQuery,
         versioning: &Versioning,
         ranges: &[&str],
         may_list: impl Fn(&Name) -> bool,
-        visible: VisiblePast<'_>,
+        access: &HistoryAccess,
     ) -> Result<VersionPage, ReadError> {
         self.sync().await?;
         let mut page = VersionPage::default();
@@ -91,7 +92,7 @@ impl Chains {
             && may_list(&name)
         {
             let chain = self.local_chain(&name, versioning, Part { ids: &[id], length: limit + 1 }).await?;
-            page.extend(&name, leading(&name, chain.after(id), visible).await?, limit);
+            page.extend(&name, leading(&name, chain.after(id), self.past.visible_to(access)).await?, limit);
         }
         let mut cursor = listed.clone();
         let mut examined = 0;
@@ -124,7 +125,7 @@ impl Chains {
                     let part = Part { ids: &[], length: if is_folded { 1 } else { limit + 1 } };
                     let chain = self.chain_of(history, &states, versioning, part).await?;
                     previous = (row.to_owned(), chain.entries().last().map(|entry| entry.id));
-                    let entries = leading(&name, chain.entries(), visible).await?;
+                    let entries = leading(&name, chain.entries(), self.past.visible_to(access)).await?;
                     if !is_folded {
                         page.extend(&name, entries, limit);
                     } else if !entries.is_empty() {
@@ -144,7 +145,7 @@ impl Chains {
 async fn leading<'a>(
     name: &Name,
     entries: &'a [Entry],
-    visible: VisiblePast<'_>,
+    mut visible: VisiblePast<'_>,
 ) -> Result<&'a [Entry], ReadError> {
     for (at, entry) in entries.iter().enumerate() {
         if !visible.shows(name, entry).await? {

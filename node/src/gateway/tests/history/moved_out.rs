@@ -81,6 +81,52 @@ async fn a_later_key_gets_no_version_of_the_file_under_any_of_its_names() {
 }
 
 #[tokio::test]
+async fn a_later_key_gets_no_version_from_before_an_editors_save_or_a_restore() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let unrelated = save(&api, "team/pay", "another file").await;
+    api.delete("team/pay").await;
+    let set_aside = save(&api, "team/pay", "one").await;
+    api.rename("team/pay", "team/pay~").await;
+    let deleted = save(&api, "team/pay", "two").await;
+    api.delete("team/pay~").await;
+    api.delete("team/pay").await;
+    api.restore(json!({ "name": "team/pay" })).await;
+    api.rename("team/pay", "private/pay").await;
+    instant().await;
+    let later = api.with_key("key", &["read", "write"], "team/").await;
+    for (saved, ways) in [(unrelated, &WAYS[..]), (set_aside, &[]), (deleted, &[])] {
+        assert_eq!(reads(&later, &saved).await, ways);
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_only_passed_through_a_moved_folder_keeps_its_history() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let saved = save(&api, "team/scan", "scan").await;
+    api.put("team/inbox/other", "other").await;
+    api.rename("team/scan", "team/inbox/scan").await;
+    api.rename("team/inbox/scan", "team/letter").await;
+    api.move_folder("team/inbox/", "private/").await;
+    instant().await;
+    assert_eq!(reads(&api.with_key("key", &["read", "write"], "team/").await, &saved).await, WAYS);
+}
+
+#[tokio::test]
+async fn a_later_key_finds_no_earlier_name_of_the_file_in_the_trash() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("team/old/pay", "pay").await;
+    api.rename("team/old/pay", "crew/pay").await;
+    instant().await;
+    api.move_folder("crew/", "team/crew/").await;
+    api.rename("team/crew/pay", "private/pay").await;
+    instant().await;
+    assert_eq!(api.with_key("key", &["read"], "team/").await.names("/v1/trash?prefix=").await, [""; 0]);
+}
+
+#[tokio::test]
 async fn a_later_member_gets_no_version_of_a_file_that_left_with_a_folder() {
     let gateway = Gateway::owned(&["team/kept"]).await;
     let api = Api(&gateway, OWNER.to_owned());
@@ -125,10 +171,14 @@ async fn a_later_key_gets_no_s3_version_of_the_file() {
     let moved = [root.put("/team/pay", "one").await, root.put("/team/pay", "two").await];
     Api::root(&gateway).rename("team/pay", "private/pay").await;
     instant().await;
-    let later = S3::with_key(&gateway, &[Right::Read], "team/").await;
+    let later = S3::with_key(&gateway, &[Right::Read, Right::Write], "team/").await;
 
     let listing = later.get("/team?versions").await;
     assert!(listing.contains(&stayed) && !listing.contains("pay"), "{listing}");
+    let marker = root.versions("team", "&prefix=pay").await.remove(0);
+    for id in moved.iter().map(String::as_str).chain(marker.split(' ').nth(1)) {
+        assert_eq!(later.send(&format!("DELETE /team/pay?versionId={id}"), &[], "").await.status, 403);
+    }
     for id in moved {
         for (client, status) in [(&root, 200), (&later, 404)] {
             assert_eq!(client.send(&format!("GET /team/pay?versionId={id}"), &[], "").await.status, status);

@@ -117,3 +117,51 @@ fn a_trail_is_bounded_also_if_it_runs_in_circles() {
     world.rename("c", "d");
     assert_eq!(log(&world, "d", "").len(), MAX_VERSIONS);
 }
+
+/// The moves of a file from one of its versions on, if `thinned` has left history.
+fn onward(world: &World, file: &str, version: Dot, thinned: Option<Dot>) -> Vec<Dot> {
+    let past = world.timeline(&name(file)).past.into_iter().find(|past| past.dot() == version).unwrap();
+    let mut onward = Onward::default();
+    loop {
+        let needed = match onward.moves(&past) {
+            Ok(moves) => return moves.into_iter().map(PastVersion::dot).collect(),
+            Err(needed) => needed.clone(),
+        };
+        let mut versions = world.timeline(&needed).past;
+        versions.retain(|past| Some(past.dot()) != thinned);
+        onward.supply(needed, versions);
+    }
+}
+
+#[test]
+fn a_file_is_followed_forward_but_not_into_the_next_file_of_its_name() {
+    let mut world = world();
+    let deleted = world.save("d/f", "another file");
+    world.delete("d/f");
+    let [first, second] = ["1", "2"].map(|text| world.save("d/f", text));
+    world.save("d/g", "replaced");
+    let arrival = world.rename("d/f", "d/g");
+    let third = world.save("d/g", "3");
+    world.rename("d/g", "e/g");
+    world.save("d/f", "a later file");
+    world.rename("d/f", "e/f");
+    assert_eq!(onward(&world, "d/f", deleted, None), []);
+    for thinned in [None, Some(arrival)] {
+        assert_eq!(onward(&world, "d/f", first, thinned), [second, third]);
+    }
+}
+
+#[test]
+fn the_last_move_of_a_file_is_found_after_any_number_of_saves_that_rename_it_aside() {
+    let mut world = world();
+    let first = world.save("d/f", "first");
+    for number in 0..=MAX_MOVES {
+        world.rename("d/f", "d/f~");
+        world.save("d/f", &number.to_string());
+        world.delete("d/f~");
+    }
+    let last = world.save("d/f", "last");
+    world.rename("d/f", "e/f");
+    let moves = onward(&world, "d/f", first, None);
+    assert_eq!((moves[0], moves.len()), (last, MAX_MOVES));
+}
