@@ -309,7 +309,9 @@ fn nobody() -> Caller {
 /// The caller of a ticket: it may read the ticket's subject, as far as its `holder` may.
 fn narrowed(holder: Caller, subject: &Subject) -> Option<Caller> {
     let grants = match subject {
-        Subject::File { name, .. } => {
+        // Whether a past version is visible also depends on the names to which its file was moved.
+        Subject::File { name, version: Some(_) } => holder.may(Right::Read, name).then_some(holder.grants)?,
+        Subject::File { name, version: None } => {
             let right = if holder.may_list(name) { Right::Read } else { Right::Get };
             vec![holder.may(Right::Read, name).then(|| Grant { right, on: name.to_string() })?]
         }

@@ -1,7 +1,7 @@
 //! Finds a file by its CID, among the versions that the caller may read.
 //!
-//! A version that is closed to the caller costs no further query and does not end the scan. So its CID is answered like an
-//! unknown one, and as late.
+//! A version that is closed to the caller does not end the scan, so its CID is answered like an unknown one. It costs no further
+//! query either, unless it was moved away from a name that the caller reads.
 
 use futures::FutureExt as _;
 use kepler_catalog::command::Consistency;

@@ -13,7 +13,7 @@ use kepler_types::access::Right;
 use kepler_types::name::Name;
 
 use super::GuardedServices;
-use crate::{ReadError, Removal, Select, VersionPage, VersionQuery, WriteError};
+use crate::{ReadError, Removal, Select, Services, VersionPage, VersionQuery, WriteError};
 
 impl GuardedServices {
     /// The settings of the bucket that `name` is in, without asking other members.
@@ -144,7 +144,7 @@ impl GuardedServices {
         self.ending(&name, Box::pin(removed)).await.map_err(|error| self.redact_error(error))
     }
 
-    /// Deleting an earlier folder's delete marker would bring its file back.
+    /// Fails for a version or delete marker that the caller does not see.
     async fn check_shown(
         &self,
         name: &Name,
@@ -152,15 +152,16 @@ impl GuardedServices {
         ids: &[VersionId],
     ) -> Result<(), WriteError> {
         let access = self.history_access().await?;
-        let mut visible = self.services.past.visible_to(&access);
-        if visible.sees_all(&self.services.past.of_name(name, Select::All, None, MAX_PAST_VERSIONS).await?) {
+        let Services { past, chains, .. } = &*self.services;
+        let mut visible = past.visible_to(&access);
+        if access.is_complete()
+            || visible.sees_all(&past.of_name(name, Select::All, None, MAX_PAST_VERSIONS).await?)
+        {
             return Ok(());
         }
-        for id in ids {
-            if let Some(entry) =
-                self.services.chains.find(name, versioning, *id, Consistency::Majority).await?
-                && !visible.shows(name, &entry).await?
-            {
+        let chain = chains.chain(name, versioning, Part { ids, length: 1 }).await?;
+        for entry in ids.iter().filter_map(|id| chain.find(*id)) {
+            if !visible.shows_above(name, entry, chain.after(entry.id).first()).await? {
                 return Err(self.denied(name));
             }
         }

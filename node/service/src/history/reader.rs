@@ -262,22 +262,29 @@ impl HistoryReader {
         if before.is_none() && history.past.is_empty() {
             history.past = self.recently_replaced(&history).await?;
         }
-        let found = history.past.len();
-        let mut visible = self.past.visible_to(access);
-        for at in (0..found).rev() {
-            if !visible.sees(&history.past[at]).await? {
-                history.past.remove(at);
-                if at < history.learned_at.len() {
-                    history.learned_at.remove(at);
-                }
-            }
-        }
-        // What is older than a hidden version is hidden too.
-        history.more &= history.past.len() == found;
         if !access.reads(name) {
             history.live.clear();
         }
-        Ok(history)
+        let mut visible = self.past.visible_to(access);
+        loop {
+            let oldest = history.past.last().map(PastVersion::position);
+            let mut learned_at = std::mem::take(&mut history.learned_at).into_iter();
+            for past in std::mem::take(&mut history.past) {
+                let at = learned_at.next();
+                if visible.sees(&past).await? {
+                    history.past.push(past);
+                    history.learned_at.extend(at);
+                }
+            }
+            // The next page needs a visible version as its cursor.
+            if !history.more || !history.past.is_empty() {
+                return Ok(history);
+            }
+            history = NameHistory {
+                live: history.live,
+                ..self.past.of_name(name, Select::All, oldest, limit).await?
+            };
+        }
     }
 
     /// The live versions of a name and its newest past version, whoever asks.

@@ -15,7 +15,7 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Consistency;
 use kepler_catalog::history::{Fate, MAX_ENDED, PastVersion, Position};
 use kepler_catalog::seen::Seen;
-use kepler_records::history::trail::{MAX_MOVES, Need};
+use kepler_records::history::trail::{MAX_MOVES, Need, Trail};
 use kepler_store::{HistoryPage, NameHistory, PastUsage, Select, Store};
 use kepler_types::access::CallerId;
 use kepler_types::chunk::ChunkId;
@@ -166,14 +166,24 @@ impl Past {
         Ok(self.store.catalog().past_moved_to(name).await?)
     }
 
-    /// The past versions that a trail needs.
-    pub(super) async fn for_trail(&self, need: Need) -> Result<Vec<PastVersion>, ReadError> {
-        Ok(match need {
-            Need::MovedTo(name) => self.store.catalog().longest_moved_to(&name, MAX_MOVES).await?,
-            Need::Before(name, before, limit) => {
-                self.of_name(&name, Select::All, Some(before), limit).await?.past
-            }
-        })
+    /// The versions that the files of a name had under earlier names, as far as they pass `is_visible`.
+    pub async fn trail(
+        &self,
+        name: &Name,
+        is_visible: impl Fn(&PastVersion) -> bool,
+    ) -> Result<Trail, ReadError> {
+        let mut trail = Trail::to(name.clone());
+        while let Some(need) = trail.need() {
+            let mut found = match need {
+                Need::MovedTo(name) => self.store.catalog().longest_moved_to(&name, MAX_MOVES).await?,
+                Need::Before(name, before, limit) => {
+                    self.of_name(&name, Select::All, Some(before), limit).await?.past
+                }
+            };
+            found.retain(&is_visible);
+            trail.supply(found, |_| true);
+        }
+        Ok(trail)
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.

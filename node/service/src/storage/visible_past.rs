@@ -1,5 +1,7 @@
 //! The past versions that one caller sees, given where their files were moved later.
 
+use std::collections::BTreeSet;
+
 use kepler_catalog::history::PastVersion;
 use kepler_records::history::as_of::was_moved;
 use kepler_records::history::object_version::Entry;
@@ -92,16 +94,38 @@ impl VisiblePast<'_> {
     pub async fn shows(&mut self, name: &Name, entry: &Entry) -> Result<bool, ReadError> {
         let ended_at = if entry.is_marker() { Some(entry.created_at) } else { entry.noncurrent_since };
         let Some(ended_at) = ended_at else { return Ok(true) };
-        Ok(!self.hides(name, entry.subject(), ended_at).await?)
+        Ok(!self.hides(name, entry.dot, ended_at).await?)
+    }
+
+    /// The same for an entry of a chain. Deleting a marker brings back the version `below` it, so that has to be shown too.
+    pub async fn shows_above(
+        &mut self,
+        name: &Name,
+        entry: &Entry,
+        below: Option<&Entry>,
+    ) -> Result<bool, ReadError> {
+        Ok(match below.filter(|below| entry.is_marker() && !below.is_marker()) {
+            Some(below) if !self.shows(name, below).await? => false,
+            _ => self.shows(name, entry).await?,
+        })
     }
 
     /// The versions that the files of a name had under earlier names.
     pub async fn trail(&mut self, name: &Name) -> Result<Trail, ReadError> {
-        let mut trail = Trail::to(name.clone());
-        while let Some(need) = trail.need() {
-            let found = self.past.for_trail(need).await?;
-            trail.supply(self.filter(found).await?, |_| true);
-        }
+        let mut trail = self.past.trail(name, |past| self.access.sees(past)).await?;
+        let hidden = self.hidden_in(&trail).await?;
+        trail.retain(|past| !hidden.contains(&past.dot()));
         Ok(trail)
+    }
+
+    /// The versions of a trail that the caller does not see.
+    pub async fn hidden_in(&mut self, trail: &Trail) -> Result<BTreeSet<Dot>, ReadError> {
+        let mut hidden = BTreeSet::new();
+        for past in trail.versions() {
+            if !self.sees(past).await? {
+                hidden.insert(past.dot());
+            }
+        }
+        Ok(hidden)
     }
 }

@@ -96,6 +96,12 @@ impl Trail {
         }
     }
 
+    /// Leaves out the versions that fail `is_kept`.
+    pub fn retain(&mut self, is_kept: impl Fn(&PastVersion) -> bool) {
+        self.stays.retain(|stay| stay.first().is_some_and(&is_kept));
+        self.stays.iter_mut().for_each(|stay| stay.retain(&is_kept));
+    }
+
     /// The versions under earlier names. One may come twice.
     pub fn versions(&self) -> impl Iterator<Item = &PastVersion> {
         self.stays.iter().flatten()

@@ -13,7 +13,7 @@ use kepler_records::history::folder_moves::{FolderMoves, FormerPrefix};
 use kepler_records::history::undo::{NameVersions, Undo, UndoVerdict};
 use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_store::{NameHistory, Select};
-use kepler_types::access::{Caller, CallerId};
+use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::version::{Version, head};
 use tokio::sync::OnceCell;
@@ -163,7 +163,7 @@ impl WantedStates {
         let NameHistory { name, live, past, more, .. } = history;
         let point = &self.moment.point;
         let folder = &self.folder_then();
-        let trail = self.past.visible_to(&HistoryAccess::by_name(Caller::root())).trail(name).await?;
+        let trail = self.past.trail(name, |_| true).await?;
         let first = match head(live) {
             Some(head) if *more => self.past.get(name, head.file()).await?,
             _ => None,
@@ -174,10 +174,14 @@ impl WantedStates {
             return Ok(Some(doubt));
         }
         // The restore does not bring the file back under a name whose history the caller does not see.
-        let is_hidden =
-            |earlier: &PastVersion| earlier.ended_at() > self.moment.as_of.time && !self.access.sees(earlier);
-        if trail.names_at(point).next().is_some() && trail.versions().any(is_hidden) {
-            return Ok(Some(Doubt::MovedIn));
+        if trail.names_at(point).next().is_some() {
+            let hidden = self.past.visible_to(&self.access).hidden_in(&trail).await?;
+            let is_hidden = |earlier: &PastVersion| {
+                earlier.ended_at() > self.moment.as_of.time && hidden.contains(&earlier.dot())
+            };
+            if trail.versions().any(is_hidden) {
+                return Ok(Some(Doubt::MovedIn));
+            }
         }
         if self.folder == Folder::ROOT {
             return Ok(None);

@@ -148,7 +148,7 @@ async fn leading<'a>(
     mut visible: VisiblePast<'_>,
 ) -> Result<&'a [Entry], ReadError> {
     for (at, entry) in entries.iter().enumerate() {
-        if !visible.shows(name, entry).await? {
+        if !visible.shows_above(name, entry, entries.get(at + 1)).await? {
             return Ok(&entries[..at]);
         }
     }

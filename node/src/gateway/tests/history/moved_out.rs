@@ -8,7 +8,7 @@ use crate::gateway::tests::s3_client::S3;
 use crate::gateway::tests::users::OWNER;
 
 /// The ways in which [`reads`] tries to get a version.
-const WAYS: [&str; 7] = ["version", "as_of", "listing", "versions", "earlier", "copy", "restore"];
+const WAYS: [&str; 8] = ["version", "ticket", "as_of", "listing", "versions", "earlier", "copy", "restore"];
 
 /// A version, and a time at which it was current.
 struct Saved {
@@ -30,8 +30,10 @@ async fn reads(api: &Api<'_>, Saved { name, version, at }: &Saved) -> Vec<&'stat
     let to = format!("team/copies/{}", instant().await.0);
     let copy = json!({ "from": name, "version": version, "to": to });
     let restore = json!({ "name": name, "version": version, "to": format!("{to}-restored") });
+    let ticket = api.post("/v1/links", json!({ "name": name, "version": version })).await.json();
     let has_read = [
         shows(format!("/v1/files/{name}?version={version}"), "").await,
+        api.0.get(ticket["url"].as_str().unwrap_or("/v1/files/none")).await.status == 200,
         shows(format!("/v1/files/{name}?as_of={at}"), "").await,
         shows(format!("/v1/files?prefix=team/&as_of={at}"), version).await,
         shows(format!("/v1/versions/{name}"), version).await,
@@ -161,6 +163,51 @@ async fn a_later_key_does_not_bring_the_file_back_by_restoring_its_folder() {
 }
 
 #[tokio::test]
+async fn hidden_versions_do_not_end_the_list_of_a_names_versions() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    let unrelated = api.put("team/pay", "another file").await;
+    api.delete("team/pay").await;
+    api.put("team/pay", "pay").await;
+    api.rename("team/pay", "private/pay").await;
+    instant().await;
+    let later = api.with_key("key", &["read"], "team/").await;
+    assert_eq!(later.get("/v1/versions/team/pay?limit=1").await.json()["versions"][0]["version"], unrelated);
+}
+
+#[tokio::test]
+async fn a_restore_keeps_a_renamed_file_whose_old_name_it_cannot_bring_back() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("team/kept", "kept").await;
+    let then = save(&api, "team/a", "one").await.at;
+    api.rename("team/a", "team/b").await;
+    api.rename("team/b", "team/b.bak").await;
+    api.put("team/b", "two").await;
+    api.rename("team/b.bak", "private/b").await;
+    instant().await;
+    let later = api.with_key("key", &["read", "write"], "team/").await;
+    later.lines("/v1/restore", json!({ "name": "team/", "as_of": then })).await;
+    assert_eq!(gateway.node.names().await, ["private/b", "team/b", "team/kept"]);
+}
+
+#[tokio::test]
+async fn a_member_who_came_before_the_move_keeps_the_history_from_before_the_folders_rename() {
+    let gateway = Gateway::owned(&["team/kept"]).await;
+    let api = Api(&gateway, OWNER.to_owned());
+    assert!(api.send("PUT /v1/history", r#"{"keep_secs": 604800}"#).await.status < 300);
+    let first = api.put("team/a", "one").await;
+    api.put("team/a", "two").await;
+    api.rename("team/a", "team/sub/a").await;
+    instant().await;
+    let ben = Api(&gateway, gateway.add_user("ben", grants(&["read"], "team/")).await);
+    api.move_folder("team/", "crew/").await;
+    instant().await;
+    api.move_folder("crew/sub/", "private/").await;
+    assert_eq!(ben.get(&format!("/v1/files/crew/a?version={first}")).await.body, b"one");
+}
+
+#[tokio::test]
 async fn a_later_key_gets_no_s3_version_of_the_file() {
     let gateway = gateway(Anonymous::None).await;
     let root = S3::with_key(&gateway, &[Right::Admin], "").await;
@@ -173,6 +220,8 @@ async fn a_later_key_gets_no_s3_version_of_the_file() {
     instant().await;
     let later = S3::with_key(&gateway, &[Right::Read, Right::Write], "team/").await;
 
+    // Any deletion of a version first writes the marker that the move implies.
+    later.ok(&format!("DELETE /team/pay?versionId={stayed}"), &[], "").await;
     let listing = later.get("/team?versions").await;
     assert!(listing.contains(&stayed) && !listing.contains("pay"), "{listing}");
     let marker = root.versions("team", "&prefix=pay").await.remove(0);

@@ -137,11 +137,6 @@ impl Entry {
         self.implied_by.is_some()
     }
 
-    /// The write that it tells about: its own, or the one whose ending implies it.
-    pub fn subject(&self) -> Dot {
-        self.implied_by.unwrap_or(self.dot)
-    }
-
     /// Whether no version or marker is newer.
     pub const fn is_latest(&self) -> bool {
         self.noncurrent_since.is_none()
