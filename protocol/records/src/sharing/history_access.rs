@@ -7,7 +7,7 @@
 //! A key or member does not see what was moved out of their reach before they came: a file or a folder, with all its
 //! history.
 
-use kepler_catalog::history::{End, PastVersion, Why};
+use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::access::{Caller, Grant, Key, Right};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -151,7 +151,12 @@ impl HistoryAccess {
     /// Whether it sees a past version whose file has made `later_moves`, each given as the version that it ended.
     pub fn sees_after(&self, past: &PastVersion, later_moves: &[&PastVersion]) -> bool {
         // After a move within one of the user's folders, only a further move can have taken the file out.
-        let stayed = |moved: &PastVersion| matches!(moved.end(), Some(End { at, why: Why::Moved { name, .. }, .. }) if self.had_unless(name, *at, *at, |_| false));
+        let stayed = |moved: &PastVersion| {
+            moved.end().is_some_and(|end| match &end.why {
+                Why::Moved { name, .. } => self.had_unless(name, end.at, end.at, |_| false),
+                Why::Replaced | Why::Deleted => false,
+            })
+        };
         self.sees_unless(past, |came_at| {
             self.had_left(past, came_at)
                 || later_moves.iter().any(|moved| self.left_alone(moved, came_at) && !stayed(moved))
