@@ -31,8 +31,14 @@ is_listed() { [ "$(folders_for "$api_token")" = "$1" ]; }
 KEPLER_TOKEN=$mover kepler mv moved elsewhere
 KEPLER_TOKEN=$restic kepler rm -r backups
 objects=$(printf '<Object><Key>secret-%s</Key></Object>' {1..200})
-s3_request POST 'photos?delete=' --user "${app/./:}" --data-binary "<Delete>$objects</Delete>" \
-  --header "Content-MD5: $(printf %s "<Delete>$objects</Delete>" | openssl md5 -binary | base64)" >/dev/null
+# The answer is 200 also if some objects fail, as they do while a node stalls.
+deletes_all() {
+  s3_request POST 'photos?delete=' --user "${app/./:}" --data-binary "<Delete>$objects</Delete>" \
+    --header "Content-MD5: $(printf %s "<Delete>$objects</Delete>" | openssl md5 -binary | base64)" >answer &&
+    ! grep '<Error>' answer
+}
+eventually deletes_all
+eventually is_listed photos/
 eventually grep 'The key app deleted 200 files in photos/.* mute '"${app%.*}"'.*KeplerFS on n1' ntfy
 ok 'a deletion through S3 is announced'
 
