@@ -1,7 +1,7 @@
 /** Signing in through an OpenID Connect provider, with Glewlwyd on another site than the node. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { ALLOW, open } from '../../harness/browser/browser.mjs';
+import { ALLOW, nextPaint, open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { acceptWelcome, createUser, openTab } from '../../harness/browser/family.mjs';
 import { Glewlwyd } from '../../harness/browser/glewlwyd.mjs';
@@ -89,8 +89,11 @@ test('an admin sets a provider, and a user connects it and signs in through it',
 	await page.goto(`${node.url}/account?code=a&state=b`);
 	await page.getByText('began in another tab or browser').waitFor();
 	await page.goto(`${node.url}/files/Zoë/`);
+	// After a sign-out the provider asks for the password again. It empties its form once it has looked up the old session.
+	const lookedUp = page.waitForEvent('requestfinished', (request) => request.url().includes('/api/auth/scheme/'));
 	await press(page, BUTTON);
-	// After a sign-out the provider asks for the password again.
+	await lookedUp;
+	await nextPaint(page);
 	await signInAtProvider(page);
 	await page.getByRole('button', { name: 'Upload files', exact: true }).waitFor();
 	assert.equal(decodeURI(page.url()), `${node.url}/files/Zoë/`);
