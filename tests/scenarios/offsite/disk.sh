@@ -58,9 +58,9 @@ kepler backup run usb --wait
 kepler snapshot list / --json | grep backup- && fail 'a run has left its snapshot'
 ok 'a rename reads nothing, and an unplugged or full disk is named'
 
-sleep infinity | restic backup --stdin >/dev/null &
-# restic writes a lock under a longer name first.
-eventually compgen -G "usb/repo/locks/$(printf '?%.0s' {1..64})"
+# restic gives a new lock up if another one appears at once. It reads only when it keeps its own, and a pipe holds 64 KiB.
+{ head -c 200K /dev/zero && touch reading && sleep infinity; } | restic backup --stdin >/dev/null &
+eventually test -e reading
 refuses 'was locked at' kepler backup prune usb
 kill -INT $!
 eventually rmdir usb/repo/locks
