@@ -92,11 +92,11 @@ long: ## All scenarios but the browser's: further faults, other projects' progra
 
 interop: long ## The same as make long
 
-rest: ## What CI runs after make test: the linters and all scenarios
+rest: ## What CI runs after make test: the linters, and all but the costliest scenarios
 	tests/tools/install
 	tests/tools/run rest
 
-everything: ## Both make test and make rest, in one run
+everything: ## The core tests, the linters and all scenarios
 	tests/tools/install
 	tests/tools/run everything
 

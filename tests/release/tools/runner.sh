@@ -83,9 +83,10 @@ mod scenarios { mod browser { #[test] fn page() {} } }
 mod release { #[test] #[ignore = "release"] fn tool() {} }
 END
 echo '#[test] fn quick() { skip::needs_programs!("cargo"); }' >tests/core.rs
-echo '#[test] fn with_env() { skip::needs_programs!("env"); }' >tests/scenarios.rs
+echo '#[test] fn with_env() { skip::needs_programs!("env"); } #[test] fn very_costly() {}' >tests/scenarios.rs
 echo '#[test] fn with_nothing() {} mod scenarios { #[test] fn of_a_crate() {} }' >tests/unit.rs
-mkdir benches bin tests/vectors
+mkdir benches bin tests/scenarios tests/vectors
+printf '%s\n' '# with_env' costly >tests/scenarios/costly.txt
 touch benches/endtoend.rs tests/vectors/ring.py
 for program in tests/tools/lint bin/make bin/npm; do
   printf '#!/bin/sh\n' >$program
@@ -103,20 +104,20 @@ runs() {
 }
 
 test=(quick with_nothing doc_examples)
-lint=(format ruff shellcheck ring_vectors frontend eslint clippy library)
+lint=(format ruff shellcheck ring_vectors frontend eslint clippy)
 runs test "${test[@]}"
 never_says 'web UI'
 [ "$(grep -c '^running 0 tests' output)" = 1 ] || fail 'rustdoc is not run for exactly the crate without doctest = false'
 runs lint "${lint[@]}"
 long=(with_env scenarios::of_a_crate)
 runs browser scenarios::browser::page
-runs long "${long[@]}"
+runs long "${long[@]}" very_costly
 runs rest "${lint[@]}" scenarios::browser::page "${long[@]}"
-says '11 passed, 0 failed, 0 skipped'
+says '10 passed, 0 failed, 0 skipped'
 never_says Compiling
-runs everything "${test[@]}" "${lint[@]}" scenarios::browser::page "${long[@]}"
-runs release doc_links release::tool
-runs cluster quick with_env
+runs everything "${test[@]}" "${lint[@]}" scenarios::browser::page "${long[@]}" very_costly
+runs release doc_links library release::tool
+runs cluster quick with_env very_costly
 
 exits 0 T=with_env tests/tools/run test
 says '1 passed, 0 failed, 0 skipped'
