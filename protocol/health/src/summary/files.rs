@@ -2,7 +2,7 @@
 //!
 //! Each member counts only the chunks that it holds. A chunk whose holders are all away is therefore in no count, and the
 //! margin proves nothing once as many machines are away as a write waits for. For machines that are still being filled,
-//! see [`filling`].
+//! see [`crate::judge::filling`].
 
 use std::collections::BTreeSet;
 
