@@ -251,10 +251,7 @@ impl Catalog {
                 Stage::Idle { .. } => Progress::Waiting,
                 Stage::Reading(_) => self.expire_reading(step, &mut op)?,
                 Stage::Reserving(_) => self.expire_reserving(step, &mut op)?,
-                Stage::Publishing(publishing) => {
-                    let refusal = op.unknown(publishing);
-                    self.complete(&mut op, Outcome::Refused(refusal))
-                }
+                Stage::Publishing(_) => self.expire_publishing(step, &mut op),
             };
         }
         self.advance(step, id, op, progress)

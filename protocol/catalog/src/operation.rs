@@ -165,11 +165,17 @@ impl Operation {
         self.homes.last().map_or(0, |list| list.nodes.len())
     }
 
-    /// How many replicas of the current list have answered, and how many the durability level needs.
+    /// How many replicas of the current list have answered, and how many the durability level needs. If those suffice,
+    /// it counts another list that lacks its majority.
     pub fn shortfall(&self, tally: &Tally) -> (usize, usize) {
-        let answered =
-            self.homes.last().map_or(0, |list| list.nodes.iter().filter(|node| tally.has(node)).count());
-        (answered, self.needed)
+        let answered = |list: &HomeList| list.nodes.iter().filter(|node| tally.has(node)).count();
+        let current = (self.homes.last().map_or(0, answered), self.needed);
+        let majorities = self.homes.iter().map(|list| (answered(list), list.majority));
+        [current]
+            .into_iter()
+            .chain(majorities)
+            .find(|(answered, needed)| answered < needed)
+            .unwrap_or(current)
     }
 
     /// The refusal for a missed quorum, or `NotReady` if this node is not admitted yet.

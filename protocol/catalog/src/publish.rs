@@ -351,6 +351,18 @@ impl Catalog {
         Ok(self.complete(op, Outcome::Published { version: publishing.version, acked, wanted }))
     }
 
+    /// A write that has its durability stops waiting for stragglers. The outcome of any other is unknown.
+    pub(crate) fn expire_publishing(&mut self, step: &Step<'_>, op: &mut Operation) -> Progress {
+        let Stage::Publishing(mut publishing) = op.take_stage() else { unreachable!("it is publishing") };
+        if publishing.grace_end.is_none() {
+            let refusal = op.unknown(&publishing);
+            return self.complete(op, Outcome::Refused(refusal));
+        }
+        publishing.grace_end = Some(step.now);
+        op.stage = Stage::Publishing(publishing);
+        Progress::Moved
+    }
+
     fn is_awaited(&self, node: &NodeId) -> bool {
         self.lagging.get(node).is_none_or(|responsiveness| responsiveness.is_awaited())
     }

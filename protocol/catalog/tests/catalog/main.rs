@@ -13,5 +13,6 @@ mod merging;
 mod moves;
 mod net;
 mod planted;
+mod quorums;
 mod reservations;
 mod wire;
