@@ -176,10 +176,14 @@ impl RecordFile {
         // The line break comes first, because the line before may be cut off.
         let mut text = vec![b'\n'];
         serde_json::to_writer(&mut text, &line)?;
-        let mut file = File::options().append(true).create(true).open(&self.path)?;
-        self.first.get_or_insert(number);
         self.lines += 1;
-        file.write_all(&text)
+        if self.exists() {
+            return File::options().append(true).open(&self.path)?.write_all(&text);
+        }
+        // A record without a whole line is taken for the result of a power cut, so a kill must not leave one.
+        state::create(&self.path, &text)?;
+        self.first = Some(number);
+        Ok(())
     }
 
     /// Whether a power cut would leave it.
@@ -216,6 +220,26 @@ mod tests {
             Recovered::Intact(record) => (true, record["size"].clone()),
             Recovered::Unsynced(record) => (false, record.unwrap_or_default()["size"].clone()),
         })
+    }
+
+    /// The reader sees each state that a kill could leave.
+    #[test]
+    fn a_new_record_never_looks_like_one_that_a_power_cut_has_damaged() -> Result<()> {
+        let place = tempfile::tempdir()?;
+        let journal = Journal::open_in_boot(place.path(), "first")?;
+        let next_mount = Journal::open_in_boot(place.path(), "first")?;
+        let writer = std::thread::spawn(move || {
+            (0..3000).try_for_each(|size| {
+                let mut file = journal.new_record("json");
+                file.append(&json!({ "size": size }))?;
+                file.remove()
+            })
+        });
+        while !writer.is_finished() {
+            let records = next_mount.load::<Value>("json")?;
+            assert!(records.iter().all(|(_, record)| matches!(record, Recovered::Intact(_))));
+        }
+        Ok(writer.join().unwrap()?)
     }
 
     #[test]

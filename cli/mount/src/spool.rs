@@ -163,11 +163,17 @@ impl Spool {
         self.path.file_name().unwrap_or_default().display().to_string()
     }
 
-    /// Removes the spools without a record, which a mount leaves if it is killed while programs are writing.
+    /// Removes what a mount leaves if it is killed while programs are writing: spools without a record, and half a record.
     pub fn remove_orphans(folder: &Path) -> io::Result<()> {
-        let mut left =
-            spools(folder)?.into_iter().filter(|path| !path.with_extension(RECORD_EXTENSION).exists());
-        left.try_for_each(fs::remove_file)
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            // In the state folder, only spools have no extension.
+            let is_spool = path.extension().is_none();
+            if is_spool && !path.with_extension(RECORD_EXTENSION).exists() || state::is_temporary(&path) {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
     }
 
     /// Syncs the spool and writes its record, so that it survives this process and a power cut.
@@ -316,13 +322,6 @@ impl Drop for Spool {
 fn read(file: &File, range: Range<u64>) -> io::Result<Bytes> {
     let mut bytes = vec![0; (range.end - range.start) as usize];
     file.read_exact_at(&mut bytes, range.start).map(|()| bytes.into())
-}
-
-/// In the state folder, only spools have no extension.
-fn spools(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_none());
-    Ok(paths)
 }
 
 #[cfg(test)]

@@ -17,6 +17,9 @@ use serde::de::DeserializeOwned;
 /// How long to wait for the previous mount to exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The extension of a file that is renamed once it is complete.
+const TEMPORARY: &str = "tmp";
+
 /// The folder in `states` that belongs to the mount point `at`, an absolute path.
 pub fn folder_of(states: &Path, at: &Path) -> PathBuf {
     states.join(format!("{:016x}", ChunkId::of(Codec::Raw, at.as_os_str().as_bytes()).key()))
@@ -46,7 +49,21 @@ pub async fn lock(folder: &Path) -> Result<File> {
 
 /// Writes a JSON document atomically and durably.
 pub fn save(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    replace(path, &path.with_extension("tmp"), Readers::Umask, &serde_json::to_vec(value)?)
+    replace(path, &path.with_extension(TEMPORARY), Readers::Umask, &serde_json::to_vec(value)?)
+}
+
+/// Writes a new file atomically, without waiting for the disk.
+pub fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension(TEMPORARY);
+    fs::write(&temporary, bytes).and_then(|()| fs::rename(&temporary, path)).inspect_err(|_| {
+        // If this fails, the next mount removes the file.
+        let _ = fs::remove_file(&temporary);
+    })
+}
+
+/// Whether a kill has left this file of [`save`] or [`create`].
+pub fn is_temporary(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == TEMPORARY)
 }
 
 /// Makes the name of a file, or its removal, durable.
