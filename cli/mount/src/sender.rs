@@ -81,12 +81,28 @@ impl Drive {
     pub async fn sync_folder(&self, number: u64) -> Result<(), Errno> {
         self.drain().await?;
         self.flush(number).await?;
+        if self.mode == WriteMode::WriteBack && !self.store.is_read_only {
+            self.retry_stuck().await?;
+        }
         let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
         if self.mode != WriteMode::WriteBack {
             return Ok(());
         }
         let has_failed = self.tree.lock().stuck().next().is_some();
         if has_dropped || has_failed { Err(Errno::EIO) } else { Ok(()) }
+    }
+
+    /// Tries the failed changes that nothing waits for, so that the caller learns the present cause.
+    async fn retry_stuck(&self) -> Result<(), Errno> {
+        let stuck: Vec<u64> = self.tree.lock().stuck().map(|(number, _)| number).collect();
+        for number in stuck {
+            if let Some(_guard) = self.lock_unless_deleted(number).await?
+                && !self.is_ordered(number)
+            {
+                self.publish(number, PublishTrigger::Finished, None).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Waits until the queue takes another change. The caller must hold no lock.

@@ -1,7 +1,8 @@
 //! `--write-back`: pages carry the writes, and nothing is removed from the store before the earlier writes are in it.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -9,7 +10,7 @@ use kepler_tests::cluster::{Cluster, Node};
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::Relay;
 use kepler_tests::situations::for_member;
-use kepler_tests::waits::eventually;
+use kepler_tests::waits::{eventually, try_eventually};
 use serde_json::json;
 
 use super::requests::take;
@@ -89,6 +90,32 @@ async fn at_a_full_quota_nothing_is_deleted_or_replaced_until_the_earlier_writes
     ensure!(names(node).await? == ["small/b", "small/edited", "small/saved"]);
     ensure!(node.get("small/saved").await? == "new" && node.get("small/edited").await? == "theirs");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_sync_of_a_folder_names_a_quota_that_holds_back_only_a_mode() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    for content in ["overwritten", "stored"] {
+        node.put("small/a", content).await?;
+    }
+    let quota = format!("{}/v1/quotas/small/", node.url());
+    node.client().put(&quota).json(&json!({ "bytes": 1, "force": true })).send().await?.error_for_status()?;
+    let mount = Mount::new(&node.url(), &["small", "--write-back"])?;
+    let sync = || File::open(mount.path(""))?.sync_all();
+    let (mut mode, mut refusal) = (0o700, None);
+    // The node counts the folder's history in the background.
+    try_eventually("a new mode is refused", async || {
+        mode ^= 0o100;
+        fs::set_permissions(mount.path("a"), Permissions::from_mode(mode))?;
+        refusal = sync().err().map(|error| error.kind());
+        Ok(refusal.is_some())
+    })
+    .await?;
+    ensure!(refusal == Some(ErrorKind::QuotaExceeded), "{refusal:?}");
+    node.client().delete(&quota).send().await?.error_for_status()?;
+    eventually("the mode is stored", async || sync().is_ok()).await?;
+    mount.end()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

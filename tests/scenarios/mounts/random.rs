@@ -181,7 +181,13 @@ async fn compare(flags: &[&str], seed: u64) -> Result<()> {
             } else {
                 let expected = apply(disk.path(), &operation, &path).map_err(|error| error.raw_os_error());
                 let ours = ours.map_err(|error| error.raw_os_error());
-                ensure!(ours == expected, "{what}: {:?}, not {:?}", ours.err(), expected.err());
+                ensure!(
+                    ours == expected,
+                    "{what}: {:?}, not {:?}; {}",
+                    ours.err(),
+                    expected.err(),
+                    mount.status()?
+                );
             }
             if step % 20 != 19 {
                 continue;
