@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use kepler_protocol::api::{Stat, Status};
+use kepler_protocol::api::{Health, Stat, Status};
 use kepler_tests::cluster::{Cluster, Node};
 use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
@@ -36,13 +36,19 @@ async fn all_up(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Waits until every node sees all alive; how long it took.
+/// Waits until every node sees all alive and gets their answers; how long it took.
+///
+/// After a cut that killed nobody, gossip recovers first. The old connections work again at TCP's next retransmission.
 async fn one_cluster(cluster: &Cluster) -> Result<Duration> {
     let started = Instant::now();
-    eventually("all nodes see all alive", async || {
+    eventually("all nodes see all alive and reach them", async || {
         for node in &cluster.nodes {
             let seen = node.statuses().await;
             if cluster.nodes.iter().any(|other| seen.get(&other.id) != Some(&Status::Alive)) {
+                return false;
+            }
+            let health = node.json::<Health>("/v1/health").await;
+            if !health.is_ok_and(|health| health.nodes.iter().all(|other| other.answered)) {
                 return false;
             }
         }
