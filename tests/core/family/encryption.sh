@@ -29,7 +29,7 @@ is_readable
 KEPLER_URL=$tapped encrypts kepler put docs/tax docs/tax
 encrypts kepler --url $tapped/files/docs cat docs/tax
 encrypts kepler --url $tapped sync --two-way docs kepler:docs
-KEPLER_URL=$tapped encrypts notes-example docs
+KEPLER_URL=$tapped encrypts "$root/target/debug/notes-example" docs
 ok 'flags, variables and the library encrypt'
 
 mkdir -p "${saved%/*}"
