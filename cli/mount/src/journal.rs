@@ -176,13 +176,13 @@ impl RecordFile {
         // The line break comes first, because the line before may be cut off.
         let mut text = vec![b'\n'];
         serde_json::to_writer(&mut text, &line)?;
-        self.lines += 1;
         if self.exists() {
+            self.lines += 1;
             return File::options().append(true).open(&self.path)?.write_all(&text);
         }
         // A record without a whole line is taken for the result of a power cut, so a kill must not leave one.
         state::create(&self.path, &text)?;
-        self.first = Some(number);
+        (self.first, self.lines) = (Some(number), 1);
         Ok(())
     }
 
@@ -240,6 +240,19 @@ mod tests {
             assert!(records.iter().all(|(_, record)| matches!(record, Recovered::Intact(_))));
         }
         Ok(writer.join().unwrap()?)
+    }
+
+    #[test]
+    fn a_record_that_the_disk_has_long_refused_can_be_removed_once_it_is_written() -> Result<()> {
+        let place = tempfile::tempdir()?;
+        let folder = place.path().join("missing");
+        let mut file = Journal::open_in_boot(&folder, "first")?.new_record("json");
+        assert!((0..MAX_LINES).all(|size| file.append(&json!({ "size": size })).is_err()));
+        fs::create_dir(&folder)?;
+        file.append(&json!({ "size": 1 }))?;
+        file.remove()?;
+        assert_eq!(fs::read_dir(&folder)?.count(), 0);
+        Ok(())
     }
 
     #[test]

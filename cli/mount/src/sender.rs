@@ -82,7 +82,7 @@ impl Drive {
         self.drain().await?;
         self.flush(number).await?;
         if self.mode == WriteMode::WriteBack && !self.store.is_read_only {
-            self.retry_stuck().await?;
+            self.retry_failed().await?;
         }
         let has_dropped = !std::mem::take(&mut *self.dropped.lock()).is_empty();
         if self.mode != WriteMode::WriteBack {
@@ -92,10 +92,14 @@ impl Drive {
         if has_dropped || has_failed { Err(Errno::EIO) } else { Ok(()) }
     }
 
-    /// Tries the failed changes that nothing waits for, so that the caller learns the present cause.
-    async fn retry_stuck(&self) -> Result<(), Errno> {
-        let stuck: Vec<u64> = self.tree.lock().stuck().map(|(number, _)| number).collect();
-        for number in stuck {
+    /// Tries the failed changes of closed files that nothing waits for, so that the caller learns the present cause.
+    async fn retry_failed(&self) -> Result<(), Errno> {
+        let failed: Vec<u64> = {
+            let tree = self.tree.lock();
+            let closed = tree.waiting("").filter(|(_, _, inode)| inode.writers == 0);
+            closed.map(|(number, ..)| number).filter(|number| tree.has_failed(*number)).collect()
+        };
+        for number in failed {
             if let Some(_guard) = self.lock_unless_deleted(number).await?
                 && !self.is_ordered(number)
             {
