@@ -229,14 +229,14 @@ impl Drive {
         spool.is_recorded = false;
         let had_record = spool.has_record();
         bytes(spool)?;
+        self.tree.lock().get(number).map(|inode| {
+            inode.stat.size = spool.size();
+            note(inode);
+        })?;
         if had_record && !spool.has_record() && self.is_ordered(number) {
             // A truncation has removed the record, and later changes rely on this file.
             self.record_queued(number, spool)?;
         }
-        let mut tree = self.tree.lock();
-        let inode = tree.get(number)?;
-        inode.stat.size = spool.size();
-        note(inode);
         Ok(())
     }
 

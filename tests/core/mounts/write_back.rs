@@ -3,7 +3,7 @@
 use std::fs::{self, File, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::{Cluster, Node};
@@ -134,12 +134,18 @@ async fn a_kill_keeps_a_shrunk_file_and_the_order_of_deletes() -> Result<()> {
     fs::copy(mount.path("b"), mount.path("c"))?;
     fs::remove_file(mount.path("b"))?;
     let open = File::options().write(true).open(mount.path("c"))?;
+    open.set_modified(SystemTime::UNIX_EPOCH)?;
     open.set_len(199)?;
+    let shrunk_at = open.metadata()?.modified()?;
     mount.kill();
     drop(open);
 
     mount.start(&url, &["small", "--write-back"])?;
     ensure!(fs::read(mount.path("c"))? == [b'b'; 199]);
+    ensure!(
+        fs::metadata(mount.path("c"))?.modified()? == shrunk_at,
+        "it has lost the time of the truncation"
+    );
     ensure!(!mount.unmount()? && names(node).await? == ["small/a"]);
     Ok(())
 }
